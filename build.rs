@@ -12,10 +12,9 @@ use std::{
     process::Command,
 };
 
-const PROGRAMS: [(&str, &str); 14] = [
+const PROGRAMS: [(&str, &str); 13] = [
     ("bash", "has_bash"),
     ("prlimit", "has_prlimit"),
-    ("redis-server", "has_redis"),
     ("memcached", "has_memcached"),
     ("mariadbd", "has_mariadb"),
     ("postgres", "has_postgres"),
@@ -62,12 +61,28 @@ fn main() {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
-    // Detect Redis 7.0 exactly. The differential test compares replies byte for byte, and other versions word some
-    // replies differently.
-    println!("cargo::rustc-check-cfg=cfg(has_redis_7_0)");
-    let version = Command::new("redis-server").arg("--version").output();
-    if are_required || version.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains(" v=7.0.")) {
-        println!("cargo::rustc-cfg=has_redis_7_0");
+    detect_redis(are_required);
+}
+
+/// Detects the versions and the features of Redis that tests need.
+fn detect_redis(is_required: bool) {
+    let printed = |program: &str, flag: &str| {
+        let output = Command::new(program).arg(flag).output().map(|output| [output.stdout, output.stderr].concat());
+        String::from_utf8_lossy(&output.unwrap_or_default()).into_owned()
+    };
+    let version = printed("redis-server", "--version");
+    let major = version.split_once(" v=").and_then(|(_, number)| number.split('.').next()?.parse::<u32>().ok());
+    let found = [
+        ("has_redis", major >= Some(7)),
+        // The differential test compares replies byte for byte, and other versions word some replies differently.
+        ("has_redis_7_0", version.contains(" v=7.0.")),
+        ("has_redis_tls", major >= Some(7) && printed("redis-cli", "--help").contains("--tls")),
+    ];
+    for (cfg, is_found) in found {
+        println!("cargo::rustc-check-cfg=cfg({cfg})");
+        if is_required || is_found {
+            println!("cargo::rustc-cfg={cfg}");
+        }
     }
 }
 

@@ -61,7 +61,7 @@ fn there(server: &Server, key: &str) -> Option<Value> {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn memory_with_redis_behind_it_serves_the_api() {
     let server = Server::redis().await;
     let cluster = behind(3, server.settings.clone(), Backend::Redis).await;
@@ -91,7 +91,7 @@ async fn postgres_that_is_written_behind_serves_the_api_and_survives_the_loss_of
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn many_writes_of_a_key_become_few_and_the_last_one_stays() {
     let server = Server::redis().await;
     let cluster = behind(2, server.settings.clone(), Backend::Redis).await;
@@ -115,7 +115,7 @@ async fn many_writes_of_a_key_become_few_and_the_last_one_stays() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_is_lost_when_a_node_is_killed_with_all_that_the_backend_lacks() {
     let server = Server::redis().await;
     let mut cluster = behind(3, server.settings.clone(), Backend::Redis).await;
@@ -137,7 +137,7 @@ async fn nothing_is_lost_when_a_node_is_killed_with_all_that_the_backend_lacks()
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_is_lost_when_all_nodes_are_killed_with_all_that_the_backend_lacks() {
     let server = Server::redis().await;
     let mut cluster = behind(3, server.settings.clone(), Backend::Redis).await;
@@ -289,7 +289,7 @@ async fn rows_that_a_database_has_a_rule_against_hold_up_no_others() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_backend_without_room_gets_all_when_it_has_room_again() {
     let server = Server::redis().await;
     let cluster = behind(2, server.settings.clone(), Backend::Redis).await;
@@ -310,7 +310,7 @@ async fn a_backend_without_room_gets_all_when_it_has_room_again() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn when_too_much_waits_writes_are_refused_until_the_backend_is_back() {
     let server = Server::redis().await;
     let cluster = behind(1, Settings { behind_max: 10, ..server.settings.clone() }, Backend::Redis).await;
@@ -330,14 +330,14 @@ async fn when_too_much_waits_writes_are_refused_until_the_backend_is_back() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn what_was_written_behind_outlives_all_nodes() {
     let server = Server::redis().await;
     outlive(behind(3, server.settings.clone(), Backend::Redis).await, "memory").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_load_with_redis_behind() {
     let server = Server::redis().await;
     killed_under_load(behind(3, server.settings.clone(), Backend::Redis).await, "memory").await;

@@ -71,7 +71,7 @@ pub async fn change_items(api: &Api, backend: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn an_increment_whose_node_was_lost_before_the_table_had_it_is_counted_once() {
     let server = Server::redis().await;
     let cluster = start_patient(1, server.settings.clone()).await;

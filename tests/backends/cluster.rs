@@ -27,7 +27,7 @@ pub async fn start_patient(nodes: usize, backends: Settings) -> Cluster {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_serves_the_api() {
     let server = Server::redis().await;
     let cluster = start_patient(3, server.settings.clone()).await;
@@ -104,7 +104,7 @@ async fn a_backend_that_is_not_configured_is_refused_and_names_its_setting() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_items_survive_the_loss_of_a_node_and_a_move_there_and_back() {
     let server = Server::redis().await;
     let cluster = start(3, server.settings.clone()).await;

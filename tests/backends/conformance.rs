@@ -81,7 +81,7 @@ async fn mariadb_keeps_rows() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_keeps_rows() {
     conforms(&*Server::redis().await.driver(), Lists::Yes).await;
 }

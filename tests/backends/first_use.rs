@@ -20,7 +20,7 @@ async fn restart_all(cluster: &mut Cluster) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_server_that_has_never_taken_a_write_fails_nothing_after_a_restart() {
     let mut server = Server::redis().await;
     let mut cluster = start(3, through(server.settings.clone(), Backend::Redis)).await;
@@ -37,7 +37,7 @@ async fn a_server_that_has_never_taken_a_write_fails_nothing_after_a_restart() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn one_write_of_any_kind_makes_invalidations_wait_for_the_server() {
     for (backend, strategy) in [("redis", "lru"), ("memory", "write_through"), ("memory", "write_behind")] {
         let mut server = Server::redis().await;

@@ -48,7 +48,7 @@ async fn nothing_breaks_out_of_memory_files_or_sqlite() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_breaks_out_of_redis() {
     let server = Server::redis().await;
     withstands(&start_patient(1, server.settings.clone()).await.api(), "redis").await;

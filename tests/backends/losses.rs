@@ -18,7 +18,7 @@ fn rows(namespace: &str, numbers: std::ops::Range<u64>, bytes: usize) -> Vec<Row
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_walk_through_redis_leaves_nothing_out_when_it_starts_again() {
     let mut server = Server::redis().await;
     let driver = server.driver();
@@ -54,7 +54,7 @@ pub async fn walks_on_after_a_restart(driver: &dyn Driver, server: &mut Server) 
 /// Lua in Redis compares strings by the server's locale (in Danish, `aa` sorts after `z`), which must not affect the
 /// driver's scripts. The test uses a tiny locale with reversed letters, which is faster to build than a real one.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_compares_rows_alike_in_every_language() {
     let mut server = Server::redis_with(&[]);
     let folder = server.folder.path().to_owned();
@@ -84,7 +84,7 @@ async fn redis_compares_rows_alike_in_every_language() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_walk_through_redis_does_without_the_right_to_ask_which_process_it_is() {
     let mut server = Server::redis().await;
     let response = server.ask("ACL SETUSER nosy on nopass ~* +@all -info\r\n");

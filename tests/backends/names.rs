@@ -29,7 +29,7 @@ async fn is_reached_without_dns(mut server: Server, backend: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_is_reached_without_dns() {
     is_reached_without_dns(Server::redis().await, "redis").await;
 }

@@ -21,7 +21,7 @@ use crate::{
 const HIGH_EPOCH: u64 = 1 << 40;
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_deleted_namespace_leaves_no_rows_in_redis() {
     leaves_no_rows(Server::redis().await, "redis").await;
 }
@@ -72,7 +72,7 @@ async fn leaves_no_rows(server: Server, backend: &str) {
 
 /// The replaced rows stand for those of a new namespace with the same name, in ranges with a lower epoch.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn queued_removals_spare_the_rows_of_the_next_namespace_with_that_name() {
     let server = Server::redis().await;
     let (cluster, driver) = (start_patient(1, server.settings.clone()).await, server.driver());
@@ -97,7 +97,7 @@ async fn queued_removals_spare_the_rows_of_the_next_namespace_with_that_name() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_node_that_missed_the_deletion_clears_its_files_its_database_and_its_journal() {
     const VALUE: &str = "a value of the namespace that is deleted";
     let mut server = Server::redis().await;
@@ -141,7 +141,7 @@ async fn a_node_that_missed_the_deletion_clears_its_files_its_database_and_its_j
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_sweep_lists_redis_once_for_all_namespaces() {
     const NAMESPACES: usize = 60;
     let server = Server::redis().await;

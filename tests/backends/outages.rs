@@ -60,7 +60,7 @@ pub async fn refused(api: &Api, backend: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_server_that_dies_is_named_and_all_goes_on_when_it_is_back() {
     let mut server = Server::redis().await;
     let cluster = start(2, server.settings.clone()).await;
@@ -81,7 +81,7 @@ async fn a_server_that_dies_is_named_and_all_goes_on_when_it_is_back() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_redis_that_hangs_holds_up_no_request_for_long_and_nothing_old_comes_back() {
     hangs(&Server::redis().await, "redis").await;
 }
@@ -135,7 +135,7 @@ async fn a_server_that_is_away_at_the_start_keeps_nobody_from_starting() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_server_without_memory_refuses_and_says_so() {
     let server = Server::redis().await;
     let cluster = start(1, server.settings.clone()).await;
@@ -151,7 +151,7 @@ async fn a_server_without_memory_refuses_and_says_so() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn only_administrators_see_why_a_backend_refuses_writes() {
     const KEY: &str = "the-admin-key-of-this-test";
     let server = Server::redis().await;
@@ -175,7 +175,7 @@ async fn only_administrators_see_why_a_backend_refuses_writes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn reading_an_outdated_row_removes_the_other_rows_that_have_returned() {
     let server = Server::redis().await;
     let cluster = start(1, server.settings.clone()).await;
@@ -246,7 +246,7 @@ async fn relay(mut client: TcpStream, mut server: TcpStream) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_read_counts_by_the_response_of_the_server_and_not_at_all_without_one() {
     let mut server = Server::redis().await;
     let cluster = start(1, server.settings.clone()).await;

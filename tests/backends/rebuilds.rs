@@ -23,7 +23,7 @@ use crate::{
 
 /// The store is down while the nodes restart, so replicas are filled from primaries that have not rebuilt their index.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
     let server = Server::redis().await;
     let mut cluster = in_tiers(through(server.settings.clone(), Backend::Redis)).await;
@@ -60,7 +60,7 @@ async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
 /// A node learns of a handover before its engine applies it. Until the engine has applied it, the node still serves the
 /// range, and must not report a miss for a key that the rebuild has not reached.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt() {
     let server = Server::redis().await;
     let mut cluster = start(3, server.settings.clone()).await;
@@ -101,7 +101,7 @@ async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt(
 
 /// A sweep skips the ranges whose index is being rebuilt, so they need another one.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_setback_during_a_rebuild_is_swept_afterwards() {
     let mut server = Server::redis().await;
     let mut cluster = start(1, server.settings.clone()).await;

@@ -30,7 +30,7 @@ use crate::{
 const CALL_MAX: Duration = Duration::from_secs(2);
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_with_tls_keeps_rows_and_has_to_show_who_it_is() {
     let mut server = Server::redis_with(&["--port", "0", "--tls-auth-clients", "no"]);
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
@@ -55,7 +55,7 @@ async fn redis_with_tls_keeps_rows_and_has_to_show_who_it_is() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_redis_cluster_keeps_rows_wherever_their_slots_are() {
     let servers = cluster(&[]).await;
     // The driver discovers the other servers from one address.
@@ -70,7 +70,7 @@ async fn a_redis_cluster_keeps_rows_wherever_their_slots_are() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_walk_through_a_redis_cluster_leaves_nothing_out_when_a_server_starts_again() {
     let mut servers = cluster(&[]).await;
     let driver = servers[1].driver();
@@ -85,7 +85,7 @@ async fn a_walk_through_a_redis_cluster_leaves_nothing_out_when_a_server_starts_
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_redis_cluster_with_tls_is_reached_by_name_though_it_announces_addresses() {
     let folder = tempfile::tempdir().unwrap();
     let CertifiedKey { cert, signing_key } = generate_simple_self_signed(["localhost".to_owned()]).unwrap();
@@ -135,7 +135,7 @@ async fn a_redis_cluster_with_tls_is_reached_by_name_though_it_announces_address
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_rights_in_the_manual_are_enough() {
     const RIGHTS: &str = "+get +getrange +set +del +unlink +scan +eval +ping +info +select \
         +cluster|slots +cluster|nodes +cluster|info";
@@ -154,7 +154,7 @@ async fn the_rights_in_the_manual_are_enough() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_redis_cluster_goes_on_with_the_replica_of_a_primary_that_hangs() {
     let servers = cluster(&[]).await;
     let (replica, bus) = member(&[]);
@@ -186,7 +186,7 @@ async fn a_redis_cluster_goes_on_with_the_replica_of_a_primary_that_hangs() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_server_of_a_redis_cluster_that_dies_takes_only_its_own_items_along() {
     let mut servers = cluster(&["--cluster-require-full-coverage", "no"]).await;
     let ringhold = start(1, servers[1].settings.clone()).await;
@@ -253,25 +253,25 @@ async fn told(server: &Server, command: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn sentinels_lead_to_the_primary_and_to_the_next_one_when_it_dies() {
     fails_over(Server::kill).await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn sentinels_lead_to_the_next_primary_when_one_hangs() {
     fails_over(|primary| primary.pause()).await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_planned_failover_is_followed_while_the_former_primary_still_takes_writes() {
     follows_a_planned_failover(0).await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_planned_failover_is_followed_after_the_sentinels_have_lost_their_epoch() {
     follows_a_planned_failover(5).await;
 }
@@ -301,7 +301,7 @@ async fn follows_a_planned_failover(first_epoch: u64) {
 
 /// The near sentinel monitors another server, so it never hears of the failover.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_failover_is_followed_if_only_a_distant_sentinel_announces_it() {
     let ([_primary, replica, distant], other) = (monitored().await, Server::redis().await);
     let (near, (_network, address)) = (sentinel_of(&other).await, far_away(&distant, 100));
@@ -317,7 +317,7 @@ async fn a_failover_is_followed_if_only_a_distant_sentinel_announces_it() {
 
 /// Connecting takes two round trips, which exceed the usual timeout.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_server_that_is_slow_to_connect_to_is_used() {
     let server = Server::redis().await;
     let (_network, address) = far_away(&server, 400);
@@ -327,7 +327,7 @@ async fn a_server_that_is_slow_to_connect_to_is_used() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_pipeline_that_makes_progress_may_outlast_the_request_timeout() {
     let server = Server::redis().await;
     let (_network, address) = far_away(&server, 15);

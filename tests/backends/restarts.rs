@@ -25,7 +25,7 @@ const WRITERS: u64 = 8;
 const ROUNDS: usize = 3;
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_items_outlive_all_nodes() {
     let server = Server::redis().await;
     outlive(start(3, server.settings.clone()).await, "redis").await;
@@ -33,7 +33,7 @@ async fn redis_items_outlive_all_nodes() {
 
 /// Redis restarts while the nodes are scanning it to rebuild their index.
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_items_outlive_all_nodes_also_when_redis_starts_again_just_then() {
     const ITEMS: usize = 8_000;
     let mut server = Server::redis().await;
@@ -96,7 +96,7 @@ async fn sqlite_items_outlive_all_nodes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn memory_items_that_are_in_redis_too_outlive_all_nodes() {
     let server = Server::redis().await;
     outlive(in_tiers(through(server.settings.clone(), Backend::Redis)).await, "memory").await;
@@ -108,7 +108,7 @@ async fn memory_items_that_are_in_sqlite_too_outlive_all_nodes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_load_with_memory_and_redis() {
     let server = Server::redis().await;
     killed_under_load(in_tiers(through(server.settings.clone(), Backend::Redis)).await, "memory").await;
@@ -120,7 +120,7 @@ async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_restart_of_all_nodes() {
     let mut server = Server::redis().await;
     // Use a single node. With several, a node that restarts much earlier than the others would take over their ranges
@@ -159,7 +159,7 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_that_was_overwritten_or_deleted_comes_back_from_a_store_that_was_away() {
     let mut server = Server::redis().await;
     let mut cluster = start(2, through(server.settings.clone(), Backend::Redis)).await;
@@ -230,7 +230,7 @@ async fn memcached_items_do_not_outlive_all_nodes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_load_with_redis() {
     let server = Server::redis().await;
     killed_under_load(start(3, server.settings.clone()).await, "redis").await;

@@ -34,7 +34,7 @@ async fn encrypt(api: &Api, backend: &str, is_on: bool) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_sees_no_value_and_a_changed_one_is_an_error() {
     let server = Server::redis().await;
     let cluster = start(3, server.settings.clone()).await;

@@ -67,7 +67,7 @@ async fn serves(api: &Api, backend: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn memory_writes_through_to_redis_and_outgrows_itself() {
     let server = Server::redis().await;
     let cluster = start_patient(3, through(server.settings.clone(), Backend::Redis)).await;
@@ -85,7 +85,7 @@ async fn memory_writes_through_to_redis_and_outgrows_itself() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_with_memory_in_front_serves_the_api() {
     let server = Server::redis().await;
     let cluster = start_patient(3, server.settings.clone()).await;
@@ -121,7 +121,7 @@ async fn what_memory_let_go_of_survives_the_loss_of_a_node_with_sqlite() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn memory_goes_on_without_its_store_even_when_a_node_is_lost_too() {
     let mut server = Server::redis().await;
     let mut cluster = start(3, through(server.settings.clone(), Backend::Redis)).await;
@@ -157,7 +157,7 @@ async fn memory_goes_on_without_its_store_even_when_a_node_is_lost_too() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_value_is_loaded_once_however_many_ask() {
     let server = Server::redis().await;
     let cluster = start(1, through(server.settings.clone(), Backend::Redis)).await;

@@ -47,7 +47,7 @@ async fn postgres_is_verified_as_far_as_the_url_asks() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn redis_without_tls_is_not_used_if_an_option_asks_for_tls() {
     let server = Server::redis().await;
     let driver =

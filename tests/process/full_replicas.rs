@@ -28,7 +28,7 @@ async fn pending(api: &Api) -> Option<u64> {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn other_namespaces_do_not_wait_for_the_backend() {
     let redis = Server::redis().await;
     let (fleet, small) = start_small(&redis).await;
@@ -41,7 +41,7 @@ async fn other_namespaces_do_not_wait_for_the_backend() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn full_nodes_do_not_wait_for_each_other() {
     let redis = Server::redis().await;
     let (_fleet, small) = start_small(&redis).await;
@@ -52,7 +52,7 @@ async fn full_nodes_do_not_wait_for_each_other() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn pending_items_above_the_limit_survive_a_crash_of_all_nodes() {
     const ALL: [usize; 3] = [0, 1, 2];
     let redis = Server::redis().await;

@@ -35,14 +35,14 @@ async fn files_keep_the_promises() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_journal_keeps_the_promises() {
     let server = Server::redis().await;
     keeps_the_promises("redis", ["--redis-url", &format!("redis://{}", server.address)], "journal.db").await;
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn an_unfinished_invalidation_brings_back_no_older_value() {
     let server = Server::redis().await;
     let mut rig = Rig::start("redis", ["--redis-url", &format!("redis://{}", server.address)], "journal.db").await;

@@ -62,7 +62,7 @@ async fn a_node_refuses_to_start_until_it_has_the_key_or_may_discard_its_rows() 
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn rows_in_a_shared_backend_are_kept_and_named_until_a_removal_may_cover_them() {
     let redis = Server::redis().await;
     let url = format!("redis://{}", redis.address);
@@ -91,7 +91,7 @@ async fn rows_in_a_shared_backend_are_kept_and_named_until_a_removal_may_cover_t
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn more_write_through_items_than_fit_in_memory_outlast_a_missing_key() {
     let redis = Server::redis().await;
     let mut fleet =

@@ -127,7 +127,7 @@ async fn an_overwrite_with_another_strategy_leaves_no_older_row() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_write_that_expires_in_the_journal_takes_the_older_row_with_it() {
     let redis = Server::redis().await;
     let url = format!("redis://{}", redis.address);
@@ -145,7 +145,7 @@ async fn a_write_that_expires_in_the_journal_takes_the_older_row_with_it() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn recovery_ignores_quotas() {
     let redis = Server::redis().await;
     let mut fleet = start(3, &[("REDIS_URL", &format!("redis://{}", redis.address))]).await;

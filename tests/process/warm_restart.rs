@@ -64,7 +64,7 @@ pub(crate) async fn stored(api: &Api, backend: &str) -> usize {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn every_type_returns_with_its_ttl_version_tags_and_access_count() {
     let (mut fleet, redis) = (start(3, &[]).await, Server::start_redis("").await);
     let (api, address) = (fleet.api().in_namespace("shop"), fleet.routers()[0].redis());

@@ -115,7 +115,7 @@ async fn a_cut_or_empty_export_fails() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_files_of_redis_are_recognised() {
     let (importer, redis) =
         (Importer::start().await, Server::start_redis("--appendonly yes --appendfsync always").await);

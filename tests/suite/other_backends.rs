@@ -123,7 +123,7 @@ async fn the_commands_warn_and_keep_their_exit_codes() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_backend_that_is_down_is_named_and_fails_nothing() {
     let mut redis = Server::redis().await;
     let backends = redis.settings.clone();

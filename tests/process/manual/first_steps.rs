@@ -71,7 +71,7 @@ fn assert_as_shown(response: &Value, page: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     let terminal = Terminal::open().await;
     let printed = terminal.run(example(README, "export PATH"));
@@ -101,7 +101,7 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_shell_examples_of_the_guides_work() {
     let terminal = Terminal::open().await;
     // The responses of the raw route are not JSON.

@@ -72,7 +72,7 @@ async fn items_survive_a_clean_stop_and_every_start_consumes_the_snapshot() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_backend_that_is_down_costs_no_items_in_memory() {
     let shell = Shell { api_key: KEY.into(), ..Shell::new() };
     let mut server = Server::redis().await;
@@ -116,7 +116,7 @@ async fn a_wrong_or_missing_encryption_key_stops_the_start_and_keeps_the_snapsho
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_snapshot_with_items_of_a_missing_backend_is_set_aside() {
     let shell = Shell { api_key: KEY.into(), ..Shell::new() };
     let redis = Server::start_redis("").await;

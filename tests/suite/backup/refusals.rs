@@ -121,7 +121,7 @@ async fn a_backend_that_holds_another_clusters_items_is_refused() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory() {
     let (source, shell) = (Cluster::start_with(one_node()).await, Shell::new());
     source.api().set("k", json!(1)).await;

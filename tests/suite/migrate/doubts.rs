@@ -31,7 +31,7 @@ async fn until_reply_has(server: &mut Connection, command: &str, part: &str) {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
     let options = "--repl-diskless-sync-delay 0 --repl-backlog-size 16384";
     let (primary, cluster) = (Server::start_redis(options).await, one_node().await);
@@ -70,7 +70,7 @@ async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (at, mut source) = (redis.address, connect(redis.address));
@@ -112,7 +112,7 @@ async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn field_ttls_are_copied_although_info_does_not_count_them() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let fields: String = (0..3_000).map(|number| format!(" f{number} v")).collect();
@@ -137,7 +137,7 @@ async fn field_ttls_are_copied_although_info_does_not_count_them() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_slot_that_is_moving_to_a_new_node_is_noticed() {
     let (cluster, buses) = (one_node().await, [free_address().port(), free_address().port()]);
     let options = buses.map(|bus| format!("--cluster-enabled yes --cluster-port {bus}"));

@@ -12,7 +12,7 @@ use super::{fill, migrate, one_node, port};
 use crate::backup::Shell;
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_dry_run_names_all_that_the_copy_then_leaves_out() {
     let (redis, cluster) = (Server::start_redis("--databases 32").await, one_node().await);
     let (url, mut source) = (format!("redis://{}", redis.address), connect(redis.address));
@@ -45,7 +45,7 @@ async fn a_dry_run_names_all_that_the_copy_then_leaves_out() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn keys_that_ringhold_rejects_are_counted_and_named() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     fill(&mut connect(redis.address), 300);
@@ -57,7 +57,7 @@ async fn keys_that_ringhold_rejects_are_counted_and_named() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_copy_stops_before_it_evicts_and_fits_after_the_advice_of_the_dry_run() {
     let config = CacheConfig { max_items: 1_800, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
@@ -83,7 +83,7 @@ async fn the_copy_stops_before_it_evicts_and_fits_after_the_advice_of_the_dry_ru
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn eviction_can_be_allowed() {
     let config = CacheConfig { max_memory: 100_000, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;

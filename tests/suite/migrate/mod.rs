@@ -62,7 +62,7 @@ async fn mixed_keys_survive_migrate_backup_and_restore() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn existing_keys_are_kept_unless_they_are_to_be_replaced() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (url, mut target) = (format!("redis://{}", redis.address), port(&cluster));
@@ -77,7 +77,7 @@ async fn existing_keys_are_kept_unless_they_are_to_be_replaced() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_pattern_a_database_and_a_namespace_choose_what_goes_where() {
     let (redis, cluster) = (Server::start_redis("--databases 32").await, one_node().await);
     let (url, mut target) = (format!("redis://{}", redis.address), port(&cluster));
@@ -96,7 +96,7 @@ async fn a_pattern_a_database_and_a_namespace_choose_what_goes_where() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn an_api_key_with_namespaces_gets_the_databases_that_it_sees_on_the_redis_port() {
     let (redis, cluster) = (Server::start_redis("").await, guarded().await);
     call::<()>(&mut connect(redis.address), "SET a 0; SELECT 1; SET a 1; SELECT 2; SET a 2");
@@ -110,7 +110,7 @@ async fn an_api_key_with_namespaces_gets_the_databases_that_it_sees_on_the_redis
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_rate_slows_the_copy_down() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     fill(&mut connect(redis.address), 100);
@@ -120,7 +120,7 @@ async fn the_rate_slows_the_copy_down() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_copy_outlasts_the_loss_of_a_node() {
     let (redis, mut cluster) = (Server::start_redis("").await, Cluster::start_for_faults().await);
     fill(&mut connect(redis.address), 1_000);

@@ -14,7 +14,7 @@ use ringhold_harness::{
 use super::{fill, migrate, migrate_with, one_node, port};
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn the_password_comes_from_the_url_or_the_environment_and_is_never_shown() {
     let (redis, cluster) = (Server::start_redis("--requirepass hunter2/#").await, one_node().await);
     call::<()>(&mut connect(redis.address), "AUTH hunter2/#; SET a 1");
@@ -37,7 +37,7 @@ async fn the_password_comes_from_the_url_or_the_environment_and_is_never_shown()
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_replica_is_copied_by_users_who_may_only_read() {
     let (primary, cluster) = (Server::start_redis("--repl-diskless-sync-delay 0").await, one_node().await);
     call::<()>(
@@ -62,7 +62,7 @@ async fn a_replica_is_copied_by_users_who_may_only_read() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis_tls), ignore = "no Redis 7 with TLS is installed")]
 async fn tls_works_with_a_private_ca_and_a_client_certificate() {
     let (cluster, secure) = (one_node().await, free_address());
     let mut parameters = CertificateParams::default();
@@ -90,7 +90,7 @@ async fn tls_works_with_a_private_ca_and_a_client_certificate() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn every_shard_of_a_cluster_is_copied() {
     let cluster = one_node().await;
     let mut shards = Vec::new();
@@ -129,7 +129,7 @@ async fn every_shard_of_a_cluster_is_copied() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_source_that_fails_midway_fails_the_copy_and_a_second_run_completes_it() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (url, mut source, mut target) = (format!("redis://{}", redis.address), connect(redis.address), port(&cluster));

@@ -18,7 +18,7 @@ fn push(redis: &mut Connection, key: &str, elements: impl Iterator<Item = String
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_list_in_use_arrives_as_it_was_at_one_moment_or_is_named() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let (mut source, mut target) = (connect(redis.address), port(&cluster));
@@ -52,7 +52,7 @@ async fn a_list_in_use_arrives_as_it_was_at_one_moment_or_is_named() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_key_that_changes_its_type_is_read_again() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let mut source = connect(redis.address);
@@ -67,7 +67,7 @@ async fn a_key_that_changes_its_type_is_read_again() {
 }
 
 #[tokio::test]
-#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn large_members_behind_small_ones_are_read_in_small_replies() {
     let (redis, cluster) = (Server::start_redis("").await, one_node().await);
     let mut source = connect(redis.address);
