@@ -155,7 +155,7 @@ fn bash_completes_commands_options_and_values() {
     {
         let line = format!(
             ". ./script; COMP_WORDS=(ringhold {typed}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1)); \
-             _ringhold ringhold \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[@]}}\""
+             _ringhold ringhold \"${{COMP_WORDS[COMP_CWORD]}}\" \"${{COMP_WORDS[COMP_CWORD - 1]}}\"; echo \"${{COMPREPLY[@]}}\""
         );
         let output = std::process::Command::new("bash").args(["-c", &line]).current_dir(folder.path()).output();
         assert_eq!(String::from_utf8_lossy(&output.expect("bash is installed").stdout).trim(), completed);
