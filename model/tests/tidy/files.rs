@@ -10,8 +10,12 @@ use super::root;
 /// The maximum number of code lines in one file, including its tests.
 const LINES_MAX: usize = 400;
 
-/// Folders with generated or third-party files.
-const SKIPPED: &[&str] = &["target", ".git", "ringhold-data", "node_modules", "snapshots"];
+/// The repository's top-level folders. A clone may have others, such as `vendor` or `.venv`.
+const OURS: &str =
+    ".cargo .ci .github benches checker clients commands deploy docs model node raft router rpc src tests";
+
+/// Folders inside those with generated or third-party files. Hidden folders are skipped too.
+const SKIPPED: &[&str] = &["target", "ringhold-data", "node_modules", "snapshots", "venv"];
 
 #[test]
 fn no_file_has_more_than_400_lines_of_code() {
@@ -24,6 +28,14 @@ fn no_file_has_more_than_400_lines_of_code() {
         .map(|(path, lines)| format!("{} has {lines}", path.strip_prefix(root()).unwrap_or(path).display()))
         .collect();
     assert!(too_long.is_empty(), "at most {LINES_MAX} lines of code per file; split by job:\n{}", too_long.join("\n"));
+}
+
+#[test]
+fn every_crate_is_in_a_folder_that_is_checked() {
+    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
+    let folders = manifest.split("path = \"").skip(1).filter_map(|path| path.split(['/', '"']).next());
+    let unchecked: Vec<_> = folders.filter(|folder| !OURS.split(' ').any(|ours| ours == *folder)).collect();
+    assert_eq!(unchecked, [""; 0]);
 }
 
 #[test]
@@ -47,7 +59,11 @@ fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<PathBuf>) {
         let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
         let is_wanted =
             || path.extension().is_some_and(|extension| extensions.iter().any(|wanted| extension == *wanted));
-        if is_folder && !SKIPPED.iter().any(|skipped| name == *skipped) {
+        let is_ours = || match folder == root() {
+            true => OURS.split(' ').any(|ours| name == ours),
+            false => !name.as_encoded_bytes().starts_with(b".") && !SKIPPED.iter().any(|skipped| name == *skipped),
+        };
+        if is_folder && is_ours() {
             collect(&path, extensions, files);
         } else if !is_folder && is_wanted() {
             files.push(path);
