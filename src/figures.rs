@@ -21,12 +21,13 @@ pub(crate) fn for_people(path: &str, text: &str) -> Option<String> {
     Some(match name {
         _ if is_cause => grouped(number),
         "max_memory" | "max_items" | "fill_bytes_per_s" if number == 0.0 => "no limit".to_owned(),
+        "remove_after_s" if number == 0.0 => "never".to_owned(),
         "default_ttl" if number == 0.0 => "no expiry".to_owned(),
         "hit_rate" | "recent_hit_rate" | "miss_rate" => format!("{number:.1} %"),
         _ if has(&["percent"]) => format!("{number:.1} %"),
         _ if has(&["bytes", "memory", "size"]) || name == "larger_than" => bytes(number as u64),
         _ if has(&["us"]) || path.contains("_us.") => microseconds(number),
-        _ if has(&["ttl", "seconds"]) || matches!(name, "cleanup_interval" | "rehome_after_s" | "reset_after_s") => {
+        _ if has(&["ttl", "seconds"]) || name == "cleanup_interval" || name.ends_with("_after_s") => {
             span(number as u64)
         }
         _ if number.fract() != 0.0 && number < 100.0 => format!("{number:.2}"),

@@ -5,6 +5,7 @@
 //!          identity                    this node's identity
 //!          ranges.saved                the data plane's items, between a clean stop and the next start
 //!          start.reserve               the room that the data plane keeps for the next start
+//!          rejoin                      the cluster to join again, after an automatic removal
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
 //!                         snapshots/   the last two snapshots
 //!          removed-<cluster>-<node>/   the former content, after a removed node has started afresh
@@ -28,6 +29,9 @@ pub(crate) const PARTIAL_SUFFIX: &str = "tmp";
 
 /// The start of the names of the folders into which [`set_aside`] moves files.
 const REMOVED_PREFIX: &str = "removed-";
+
+/// The name of the file that is not set aside with the others.
+pub(crate) const REJOIN_NOTE: &str = "rejoin";
 
 /// A data folder that this process has locked for its exclusive use.
 pub(crate) struct Folder {
@@ -78,6 +82,13 @@ impl Folder {
         }
     }
 
+    /// Creates the subfolder into which the next start moves this folder's content, and returns its final name.
+    pub(crate) fn mark_removed(&self, cluster: ClusterId, node: NodeId) -> Result<PathBuf, IdentityError> {
+        let target = self.path.join(format!("{REMOVED_PREFIX}{:016x}-{node}", cluster.0));
+        let marked = fs::create_dir(target.with_extension(PARTIAL_SUFFIX));
+        marked.map(|()| target).map_err(|source| IdentityError::Io { path: self.path.clone(), source })
+    }
+
     fn cluster(&self, cluster: ClusterId) -> PathBuf {
         self.path.join(format!("raft-{:016x}", cluster.0))
     }
@@ -89,10 +100,7 @@ impl Folder {
 /// # Errors
 /// The folder is in use, or cannot be written.
 pub fn set_aside(path: &Path, cluster: ClusterId, node: NodeId) -> Result<PathBuf, IdentityError> {
-    let _folder = Folder::open(path)?;
-    let target = path.join(format!("{REMOVED_PREFIX}{:016x}-{node}", cluster.0));
-    let marked = fs::create_dir(target.with_extension(PARTIAL_SUFFIX));
-    marked.map(|()| target).map_err(|source| IdentityError::Io { path: path.to_owned(), source })
+    Folder::open(path)?.mark_removed(cluster, node)
 }
 
 /// Moves the folder's content into the subfolder from [`set_aside`], if that still has a temporary name.
@@ -103,7 +111,7 @@ fn finish_setting_aside(path: &Path) -> io::Result<()> {
     let is_partial = |folder: &PathBuf| folder.extension().is_some_and(|extension| extension == PARTIAL_SUFFIX);
     let Some(partial) = earlier.iter().map(|name| path.join(name)).find(is_partial) else { return Ok(()) };
     File::open(path)?.sync_all()?;
-    for name in content.iter().filter(|name| *name != "lock" && *name != "lost+found") {
+    for name in content.iter().filter(|name| *name != "lock" && *name != "lost+found" && *name != REJOIN_NOTE) {
         fs::rename(path.join(name), partial.join(name))?;
     }
     File::open(&partial)?.sync_all()?;

@@ -1,6 +1,10 @@
 //! The control plane's interface to the rest of the process.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use ringhold_model::{
     ClusterId, FeatureLevel, Incarnation, NodeId, RangeId,
@@ -13,8 +17,11 @@ use tokio::sync::watch;
 
 use crate::{
     agreed_time::AgreedTime,
-    closing, leader,
+    closing,
+    identity::IdentityError,
+    leader,
     leasing::{Lease, now_ms},
+    rejoin,
     shared::Shared,
     token_renewal,
 };
@@ -293,6 +300,16 @@ impl Handle {
     /// nothing from its data folder.
     pub fn confirmed_removal(&self) -> Option<NodeId> {
         self.node_id().filter(|_| self.shared.is_removal_confirmed.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
+    /// If this node has ended because the leader removed it automatically, prepares its data `folder` so that the next
+    /// process joins the same cluster as a new node. Returns the subfolder into which the files will be moved.
+    ///
+    /// # Errors
+    /// The folder is in use, or cannot be written.
+    #[doc(hidden)]
+    pub fn prepare_to_rejoin(&self, folder: &Path) -> Result<Option<PathBuf>, IdentityError> {
+        rejoin::Note::of(&self.shared).map(|note| note.set_aside(folder)).transpose()
     }
 
     /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the

@@ -52,6 +52,7 @@ mod presence;
 mod probing;
 mod propose;
 mod recovery;
+mod rejoin;
 mod router_board;
 mod runtime;
 mod sealed;

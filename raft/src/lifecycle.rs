@@ -54,6 +54,8 @@ pub(crate) struct Lifecycle {
     raft_run: u64,
     vote_floor: Option<LogId>,
     waits: (Option<Wait>, u32),
+    /// The cluster that has removed this machine's former node automatically. The node joins no other.
+    pub(crate) only_cluster: Option<ClusterId>,
 }
 
 impl Lifecycle {
@@ -81,6 +83,7 @@ impl Lifecycle {
             raft_run: 0,
             vote_floor: None,
             waits: (None, 0),
+            only_cluster: None,
         };
         lifecycle.publish_identity();
         Ok(lifecycle)
@@ -146,13 +149,16 @@ impl Lifecycle {
         };
         // Shutdown does not wait for peers to respond, here or in the later steps. All progress is durable, and resumes
         // at the next start.
-        let Some(responses) =
+        let Some(mut responses) =
             self.shared.cancel.run_until_cancelled(announce::announce_to(&self.shared, &others)).await
         else {
             return Ok(());
         };
         if self.is_member()? {
             return Ok(());
+        }
+        for (_, reply) in &mut responses {
+            reply.take_if(|reply| self.only_cluster.is_some_and(|cluster| reply.cluster != cluster));
         }
         match bootstrap::next_step(&self.identity.standing, &me, &formation, &responses) {
             Step::Register { cluster, through } => self.register(cluster, &through).await,

@@ -26,7 +26,7 @@ use crate::{
     lifecycle::Lifecycle,
     listen::{self, Sink},
     options::{Formation, Listen, Options},
-    probing, propose,
+    probing, propose, rejoin,
     shared::{Parts, ProposeCall, PublishedStatus, Settings, Shared},
     start, status,
     store::StoreError,
@@ -57,7 +57,9 @@ impl Node {
         let rpc = advertised(options.advertise, bound)?;
         let folder = Folder::open(&options.folder)?;
         let identity = Identity::begin(&folder, options.store, rand::random())?;
-        let formation = options.formation.clone();
+        let note = rejoin::Note::read(&folder, &identity)?;
+        let formation =
+            note.as_ref().map_or_else(|| options.formation.clone(), |note| note.formation(options.formation.clone()));
         let (consents, consents_taken) = mpsc::channel(CONSENTS_MAX);
         let (proposals, proposals_taken) = mpsc::channel(PROPOSALS_MAX);
         let (leasing, leases) = Leasing::new();
@@ -67,7 +69,7 @@ impl Node {
                 zone: options.zone,
                 weight: options.weight,
                 value_keys: options.value_keys,
-                formation: options.formation,
+                formation: formation.clone(),
                 founding: options.founding,
                 timings: options.timings,
                 compaction: options.compaction,
@@ -84,7 +86,8 @@ impl Node {
         }));
         let on_fatal = options.on_fatal;
         let on_fatal = Arc::new(move |error: &StoreError| on_fatal(&error.to_string()));
-        let lifecycle = Lifecycle::open(Arc::clone(&shared), folder, identity, options.store, on_fatal)?;
+        let mut lifecycle = Lifecycle::open(Arc::clone(&shared), folder, identity, options.store, on_fatal)?;
+        lifecycle.only_cluster = note.map(|note| note.cluster);
         if !lifecycle.is_member()? {
             check_formation(&formation, &shared.addresses.rpc)?;
         }
@@ -145,6 +148,10 @@ impl Node {
                     cancel.cancel();
                     break lifecycle.await.and(Err(RunError::Removed(node)));
                 },
+                node = rejoin::removal(&shared) => {
+                    cancel.cancel();
+                    break lifecycle.await.and(Err(RunError::Removed(node)));
+                }
                 Some(served) = serving.join_next() => if !cancel.is_cancelled() {
                     cancel.cancel();
                     let why = served.map_or_else(|error| error.to_string(), |served| format!("{served:?}"));

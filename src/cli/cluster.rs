@@ -188,6 +188,9 @@ pub(crate) struct SettingsArgs {
     /// Time until a range without any live replica is reset to empty, as seconds or a duration such as 1m
     #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
     pub(crate) reset_after_s: Option<u32>,
+    /// How long a node that has been replaced may stay down before it is removed, as seconds or a duration such as 1h; 0 means never
+    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
+    pub(crate) remove_after_s: Option<u32>,
 }
 
 /// `cluster restore`.

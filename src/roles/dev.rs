@@ -161,6 +161,11 @@ fn run_node(node: Node, address: SocketAddr, folder: &Path, stop: CancellationTo
     let control = node.handle();
     let ended = node.run_until(CancellationToken::new(), stop);
     // The local folders do not show a removal that the added nodes have decided among themselves.
+    if control.prepare_to_rejoin(folder)?.is_some() {
+        anyhow::bail!(
+            "the node at {address} was removed while it was down; start again, and a new node takes its place"
+        );
+    }
     if let Some(id) = control.confirmed_removal() {
         ringhold_raft::set_aside(folder, control.cluster_id(), id)?;
         anyhow::bail!("node {id} was removed while it was stopped; start again, and a new node takes its place");

@@ -11,20 +11,22 @@ use super::{
 };
 use crate::{log_queue, memory, settings::NodeSettings};
 
-/// Runs the node until `cancel` is triggered. With `RINGHOLD_REJOIN`, a node that was removed, or whose data folder is
-/// outdated, starts again as a new one.
+/// Runs the node until `cancel` is triggered. A node that was removed automatically starts again as a new one. With
+/// `RINGHOLD_REJOIN`, so does one that an operator has removed, or whose data folder is outdated.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
     memory::purge_while_quiet()?;
     let node = build(settings)?;
     let control = node.handle();
     let ended = node.run(cancel.clone());
     let dismissed = control.confirmed_removal().or(control.node_id().filter(|_| control.is_folder_outdated()));
-    let Some(id) = dismissed.filter(|_| settings.rejoins && !cancel.is_cancelled()) else {
-        return Ok(ended?);
+    let folder = match (control.prepare_to_rejoin(&settings.data)?, dismissed) {
+        _ if cancel.is_cancelled() => return Ok(ended?),
+        (Some(folder), _) => folder,
+        (None, Some(id)) if settings.rejoins => ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?,
+        (None, _) => return Ok(ended?),
     };
-    let folder = ringhold_raft::set_aside(&settings.data, control.cluster_id(), id)?;
     tracing::warn!(
-        node.id = id.0,
+        node.id = control.node_id().map(|id| id.0),
         folder = %folder.display(),
         "this node was removed from its cluster, or its data folder is an outdated copy; it restarts, sets its files aside, and \
          joins as a new node"

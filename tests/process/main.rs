@@ -38,6 +38,7 @@ mod proxies;
 mod recovery;
 mod redis_clients;
 mod renewals;
+mod replaced;
 mod resources;
 mod restarts;
 mod returns;

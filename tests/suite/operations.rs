@@ -61,7 +61,7 @@ async fn settings_are_changed_one_by_one_and_shown() {
     assert_eq!(response.header("x-cache-coverage"), Some("3/3"));
     let body = response.ok();
     let expected = json!({"replication_factor": 2, "min_in_sync": 1, "moves_paused": true, "fill_bytes_per_s": 0,
-        "rehome_after_s": 5, "reset_after_s": 7});
+        "rehome_after_s": 5, "reset_after_s": 7, "remove_after_s": 3600});
     assert_eq!((&body["settings"], &body["complete"]), (&expected, &json!(true)));
     assert_eq!(status(&api).await["settings"], expected);
     for node in &cluster.nodes {

@@ -384,6 +384,14 @@ pub enum Command {
         /// The backend that stores the row.
         backend: Backend,
     },
+    /// Removes a node that has been replaced and has stayed down for `remove_after_s`. Unlike after [`Command::RemoveNode`],
+    /// its machine joins again as a new node if it returns. Proposed by the leader.
+    RemoveReplaced {
+        /// The node to remove.
+        node: NodeId,
+        /// The node's last incarnation. The command is rejected if the node has restarted since.
+        incarnation: Option<Incarnation>,
+    },
 }
 
 /// The state machine's result for a command that it accepted.

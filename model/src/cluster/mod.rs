@@ -28,6 +28,7 @@ mod maintenance;
 mod moves;
 mod proposer;
 mod quota;
+mod replaced;
 mod reservation;
 mod saved_ranges;
 mod start_token;

@@ -26,6 +26,7 @@ impl Command {
             | Self::NoteSaving { .. }
             | Self::ForgetLoss { .. }
             | Self::NoteBackendUse { .. }
+            | Self::RemoveReplaced { .. }
             | Self::Exclude { .. } => true,
             Self::CreateNamespace { .. }
             | Self::RemoveNamespace { .. }

@@ -8,7 +8,7 @@ use super::{
     access::AccessKey,
     audit::AuditLog,
     command::{Outcome, RequestId},
-    configuration::{Field, History},
+    configuration::{Field, History, Owner},
     maintenance::Maintenance,
     quota::Quota,
     reservation::Reservation,
@@ -281,6 +281,10 @@ pub struct ClusterState {
     pub unused_backends: BTreeSet<Backend>,
     /// The `lfu_aging` with which the cluster was formed, if that was at feature level 7 or later.
     pub(super) default_lfu_aging: Option<LfuAging>,
+    /// The values that are set for the [mapped](Field::is_mapped) fields.
+    pub(super) mapped_fields: BTreeMap<(Owner<NamespaceId>, Field), u64>,
+    /// The `Gone` nodes that the leader has removed by itself. They may join again.
+    pub(super) removed_automatically: BTreeSet<NodeId>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -364,6 +368,8 @@ impl ClusterState {
             dictionary_namespaces: self.dictionary_namespaces.clone(),
             unused_backends: self.unused_backends.clone(),
             default_lfu_aging: self.default_lfu_aging,
+            mapped_fields: self.mapped_fields.clone(),
+            removed_automatically: self.removed_automatically.clone(),
         }
     }
 

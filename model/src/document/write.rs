@@ -73,7 +73,9 @@ fn section(state: &ClusterState, owner: Owner<NamespaceId>, section: Section, is
         let value = state.own_value(owner, field).or_else(|| is_full.then(|| field.built_in()))?;
         Some((field.name(), Item::Value(field.with_unit(value))))
     };
-    section.fields().filter(|field| !field.is_temporary()).filter_map(entry).collect()
+    // During an upgrade, the document may be applied through a router that does not know the newest fields.
+    let is_known = |field: &Field| !field.is_mapped() || field.level() <= state.level;
+    section.fields().filter(|field| !field.is_temporary() && is_known(field)).filter_map(entry).collect()
 }
 
 fn write_yaml(out: &mut String, entries: &Entries<'_>, indentation: usize) {

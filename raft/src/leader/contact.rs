@@ -34,6 +34,8 @@ pub(crate) struct Contact {
     pub(crate) asking: BTreeSet<NodeId>,
     /// The nodes that have just started at an address which the routers may not reach yet.
     pub(crate) new_to_routers: BTreeSet<NodeId>,
+    /// The voters in the effective Raft membership.
+    pub(crate) voters: Vec<NodeId>,
 }
 
 impl Contact {
@@ -44,6 +46,7 @@ impl Contact {
             silences: shared.probes.silences(),
             asking: shared.asking_nodes(),
             new_to_routers: shared.routers.lock().awaited(state, shared.me().node, now_ms()),
+            voters: shared.published_status().status.voters.clone(),
         }
     }
 
@@ -76,6 +79,11 @@ impl Contact {
             )
         };
         self.silences.keys().filter(is_stranded).map(warning).collect()
+    }
+
+    /// Returns whether the process of a node without a lease is running and reaches the leader.
+    pub(super) fn is_heard(&self, node: NodeId) -> bool {
+        self.has_responded(node, SILENCE_MAX) || self.asking.contains(&node) || self.returned.contains(&node)
     }
 
     fn has_responded(&self, node: NodeId, within: Duration) -> bool {

@@ -9,7 +9,7 @@ use ringhold_model::{
 
 use super::{
     bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss,
-    plan::Planner, primaries, replicas, silences::Silences,
+    plan::Planner, primaries, removals::Removals, replicas, silences::Silences,
 };
 use crate::lease::LeaseBook;
 
@@ -36,6 +36,7 @@ pub struct Duties {
     countdowns: Countdowns,
     flapping: Flapping,
     pub(super) planner: Planner,
+    removals: Removals,
 }
 
 impl Duties {
@@ -87,6 +88,7 @@ impl Duties {
         }
         commands.extend(self.silences.overdue(facts));
         commands.extend(self.countdowns.due(facts));
+        commands.extend(self.removals.due(facts, contact));
         commands
     }
 }

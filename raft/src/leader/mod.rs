@@ -23,6 +23,7 @@
 //! - One of the `newcomers` takes over the replicas of a node that is down, without any wait for its return.
 //! - A node that is `flapping` stays away until it is steady or needed.
 //! - During a `zone_outage`, a range that is safe in the other zones gets further replicas only where there is `room`.
+//! - A node that has been replaced is removed after `remove_after_s`.
 //! - In maintenance mode, no time limit applies to the absence of a node.
 //!
 //! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `replicas` → `evacuation` → `work`, `urgent` →
@@ -42,6 +43,7 @@ mod members;
 mod newcomers;
 mod plan;
 mod primaries;
+mod removals;
 mod replicas;
 mod room;
 mod silences;

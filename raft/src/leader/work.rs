@@ -4,11 +4,11 @@
 use std::{
     collections::HashMap,
     sync::Arc,
-    time::{Duration, Instant},
+    time::{Duration, Instant, SystemTime},
 };
 
 use ringhold_model::{
-    cluster::{ClusterState, Command, NodeState, Rejection, Reply},
+    cluster::{Caller, ClusterState, Command, NodeState, Rejection, Reply},
     wire,
 };
 
@@ -121,7 +121,7 @@ impl WorkState {
             return true;
         }
         let name = name(&command);
-        match propose_as_leader(shared, self.lead, command, COMMAND_MAX).await {
+        match propose_as_leader(shared, self.lead, for_the_audit_log(command), COMMAND_MAX).await {
             Ok((_, Reply::Moved(0) | Reply::Ranges { touched: 0, .. })) => {
                 self.futile.insert(digest, Instant::now());
                 true
@@ -149,6 +149,14 @@ impl WorkState {
     }
 }
 
+/// Wraps the removal of a node, so that operators find it beside their own.
+fn for_the_audit_log(command: Command) -> Command {
+    let Command::RemoveReplaced { node, .. } = command else { return command };
+    tracing::warn!(node.id = node.0, "a node that was replaced has been down for remove_after_s, and is removed");
+    let at_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    command.audited(Caller { who: "leader".to_owned(), request_id: String::new(), at_ms })
+}
+
 pub(super) fn digest(command: &Command) -> u64 {
     wire::encode(command).map_or(0, |bytes| xxhash_rust::xxh3::xxh3_64(&bytes))
 }
@@ -165,6 +173,7 @@ pub(super) fn name(command: &Command) -> &'static str {
         Command::RaiseLevel { .. } => "the feature level is raised",
         Command::EndSilence { .. } => "replicas answer reads again after an abandoned clear",
         Command::CountMaintenance { .. } => "the time of maintenance mode is counted down",
+        Command::RemoveReplaced { .. } => "a replaced node is removed",
         Command::ForgetLoss { .. } => "the warning about lost ranges ends",
         _ => "something else",
     }

@@ -95,6 +95,9 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     }
     planner.choices(Field::ReadFrom)?;
     planner.choices(Field::WriteBehindAck)?;
+    for field in Field::mapped().filter(|field| backup.state.saved_value(*field) != target.state.saved_value(*field)) {
+        planner.push(Step::Mapped(field, backup.state.saved_value(field)))?;
+    }
     let (saved, nodes) = (backup.state.settings.min_in_sync, planner.nodes());
     if u64::from(saved) > nodes {
         planner.warnings.push(format!("min_in_sync is {nodes} instead of {saved}, because there are no more nodes"));

@@ -51,6 +51,8 @@ pub(super) enum Step {
     },
     DefaultBackend(Backend),
     Settings(SettingsPatch),
+    /// Sets a mapped field of the cluster, or with `None` gives it the cluster's default.
+    Mapped(Field, Option<u64>),
     ApiKey {
         id: KeyId,
         key: AccessKey,
@@ -86,6 +88,7 @@ impl Step {
                 default_backend: Some(backend),
             },
             Self::Settings(patch) => Command::PatchSettings { patch },
+            Self::Mapped(field, value) => Command::patch(namespace, Backend::Memory, &[(field, value)]),
             Self::ApiKey { id, key, per_minute } => Command::Access(AccessCommand::Restore { id, key, per_minute }),
         };
         apply(state, command)
@@ -123,6 +126,10 @@ impl Step {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
             }
             Self::Settings(patch) => (Method::PATCH, Path::new("/api/cluster/settings"), json!(patch)),
+            Self::Mapped(field, value) => {
+                let document = json!({"version": 1, "cluster": {field.name(): value.map(|value| field.plain(value))}});
+                (Method::POST, Path::new("/api/config/apply"), json!({"document": document.to_string()}))
+            }
             Self::ApiKey { id, key, per_minute } => {
                 (Method::PUT, Path::new("/api/keys").segment(&id_text(*id)), key_body(key, *per_minute))
             }
@@ -140,7 +147,7 @@ impl Step {
             | Self::Inherit { namespace, .. }
             | Self::Choice { namespace, .. }
             | Self::Notifications { namespace, .. } => namespace,
-            Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
+            Self::DefaultBackend(_) | Self::Settings(_) | Self::Mapped(..) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
         }
     }
 }
@@ -158,6 +165,7 @@ impl std::fmt::Display for Step {
             }
             Self::Choice { namespace, field, .. } => write!(f, "{} of namespace {namespace}", field.name()),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
+            Self::Mapped(field, _) => write!(f, "the cluster setting {}", field.name()),
             Self::Settings(_) => f.write_str("the cluster settings"),
             Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),
         }

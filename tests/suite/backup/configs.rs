@@ -166,3 +166,21 @@ async fn settings_that_had_their_built_in_values_in_the_backup_are_restored() {
     shell.run(&api, "restore all --on-conflict replace", 0).await;
     assert_eq!(document().await, expected);
 }
+
+#[tokio::test]
+async fn remove_after_s_is_restored_and_pruned_to_the_default_of_a_new_cluster() {
+    let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    let api = cluster.api();
+    let seconds = async || api.get("/api/cluster/settings").await.ok()["settings"]["remove_after_s"].clone();
+    shell.run(&api, "backup default", 0).await;
+    shell.run(&api, "cluster settings --remove-after-s 0", 0).await;
+    shell.run(&api, "backup off", 0).await;
+    for (backup, expected) in [("default", 3_600), ("off", 0)] {
+        shell.run(&api, "config set cluster.remove_after_s=5m", 0).await;
+        assert_eq!(seconds().await, 300);
+        shell.run(&api, &format!("restore {backup} --on-conflict replace"), 0).await;
+        assert_eq!(seconds().await, expected, "{backup}");
+    }
+    api.post("/api/config/apply", &json!({"document": "version: 1", "prune": true})).await.ok();
+    assert_eq!(seconds().await, 3_600);
+}

@@ -90,9 +90,10 @@ impl Subject {
                 | AccessCommand::Rotate { id, .. }
                 | AccessCommand::Revoke { id },
             ) => Self::Key(*id),
-            Command::Drain { node, .. } | Command::RemoveNode { node, .. } | Command::SetWeight { node, .. } => {
-                Self::Node(*node)
-            }
+            Command::Drain { node, .. }
+            | Command::RemoveNode { node, .. }
+            | Command::RemoveReplaced { node, .. }
+            | Command::SetWeight { node, .. } => Self::Node(*node),
             Command::SetMaintenance { .. } => Self::Maintenance,
             _ => Self::Cluster,
         }
@@ -147,7 +148,7 @@ pub(super) fn action(command: &Command) -> &'static str {
         Command::Access(AccessCommand::Revoke { .. }) => "key.revoke",
         Command::Drain { cancel: false, .. } => "node.drain",
         Command::Drain { cancel: true, .. } => "node.keep",
-        Command::RemoveNode { .. } => "node.remove",
+        Command::RemoveNode { .. } | Command::RemoveReplaced { .. } => "node.remove",
         Command::SetWeight { .. } => "node.weigh",
         Command::PatchSettings { .. } => "settings.change",
         Command::CancelMoves => "moves.cancel",

@@ -66,15 +66,18 @@ impl ClusterState {
         if let Some(backend) = given(Field::DefaultBackend) {
             self.default_backend = Some(Backend::ALL[backend as usize]);
         }
-        let patch = SettingsPatch {
-            replication_factor: given(Field::ReplicationFactor).map(|value| value as u8),
-            min_in_sync: given(Field::MinInSync).map(|value| value as u8),
-            moves_paused: given(Field::MovesPaused).map(|value| value != 0),
-            fill_bytes_per_s: given(Field::FillBytesPerS),
-            rehome_after_s: given(Field::RehomeAfterS).map(|value| value as u32),
-            reset_after_s: given(Field::ResetAfterS).map(|value| value as u32),
-        };
-        self.patch_settings(index, &patch).map(drop)
+        for (field, value) in Field::mapped().filter_map(|field| Some((field, given(field)?))) {
+            self.set_mapped(field, value);
+        }
+        self.patch_settings(index, &SettingsPatch::of(given)).map(drop)
+    }
+
+    pub(super) fn set_mapped(&mut self, field: Field, value: u64) {
+        if value == field.built_in() {
+            self.mapped_fields.remove(&(Owner::Cluster, field));
+        } else {
+            self.mapped_fields.insert((Owner::Cluster, field), value);
+        }
     }
 
     fn edit_namespace(&mut self, id: NamespaceId, values: &Values) -> Result<(), Rejection> {

@@ -6,7 +6,7 @@
 use crate::{
     cluster::{
         command::Reply,
-        configuration::Section,
+        configuration::{Field, Section},
         state::{ClusterState, ConfigRecord},
     },
     config::{Backend, CacheConfig},
@@ -35,6 +35,7 @@ impl ClusterState {
         }
         self.inherit(index);
         self.default_lfu_aging = Some(founding.lfu_aging);
+        Field::mapped().for_each(|field| self.set_mapped(field, field.in_new_cluster()));
         self.unused_backends.extend(Backend::ALL.iter().filter(|backend| **backend != Backend::Memory));
     }
 

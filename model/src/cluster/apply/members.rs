@@ -1,12 +1,13 @@
-//! Applies the operator commands that drain a node, remove it permanently or set its weight.
+//! Applies the commands that drain a node, remove it permanently or set its weight.
 
 use super::nodes::WEIGHT_MAX;
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
+        configuration::Field,
         state::{ClusterState, Node, NodeState},
     },
-    ids::NodeId,
+    ids::{Incarnation, NodeId},
 };
 
 impl ClusterState {
@@ -44,6 +45,16 @@ impl ClusterState {
         }
         self.change_state(index, id, NodeState::Gone);
         Ok(self.end_memberships(index, id, heirs.into_iter().cycle(), had_data).into())
+    }
+
+    pub(super) fn remove_replaced(&mut self, index: u64, id: NodeId, incarnation: Option<Incarnation>) -> Outcome {
+        let is_wanted = self.maintenance.is_none() && self.cluster_value(Field::RemoveAfterS) > 0;
+        if self.existing_node(id)?.incarnation != incarnation || !is_wanted || self.has_ranges(id) {
+            return Err(Rejection::Outdated);
+        }
+        let reply = self.remove_node(index, id, false)?;
+        self.removed_automatically.insert(id);
+        Ok(reply)
     }
 
     pub(super) fn set_weight(&mut self, index: u64, id: NodeId, weight: Option<u32>) -> Outcome {

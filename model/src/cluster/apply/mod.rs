@@ -96,6 +96,7 @@ impl ClusterState {
             Command::NodeDown { node, incarnation, alive } => self.node_down(index, *node, *incarnation, alive),
             Command::Drain { node, cancel } => self.drain(index, *node, *cancel),
             Command::RemoveNode { node, force } => self.remove_node(index, *node, *force),
+            Command::RemoveReplaced { node, incarnation } => self.remove_replaced(index, *node, *incarnation),
             Command::SetWeight { node, weight } => self.set_weight(index, *node, *weight),
             Command::PatchSettings { patch } => self.patch_settings(index, patch),
             Command::CreateNamespace { name } => self.create_namespace(index, name),

@@ -3,6 +3,7 @@
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
+        configuration::Field,
         state::{ClusterState, Settings, SettingsPatch},
     },
     ids::FeatureLevel,
@@ -49,6 +50,19 @@ fn check_plan_size(ranges: usize, replicas: u8) -> Result<(), String> {
 }
 
 impl SettingsPatch {
+    /// Creates the patch with the values that `given` returns, which must be within their fields' ranges.
+    #[doc(hidden)]
+    pub fn of(given: impl Fn(Field) -> Option<u64>) -> Self {
+        Self {
+            replication_factor: given(Field::ReplicationFactor).map(|value| value as u8),
+            min_in_sync: given(Field::MinInSync).map(|value| value as u8),
+            moves_paused: given(Field::MovesPaused).map(|value| value != 0),
+            fill_bytes_per_s: given(Field::FillBytesPerS),
+            rehome_after_s: given(Field::RehomeAfterS).map(|value| value as u32),
+            reset_after_s: given(Field::ResetAfterS).map(|value| value as u32),
+        }
+    }
+
     /// Returns `settings` with this patch applied.
     pub fn applied_to(&self, settings: &Settings) -> Settings {
         Settings {

@@ -66,7 +66,8 @@ macro_rules! fields {
                 match self { $(Self::$variant => Section::$section),+ }
             }
 
-            pub(crate) const fn about(self) -> &'static str {
+            #[doc(hidden)]
+            pub const fn about(self) -> &'static str {
                 match self { $(Self::$variant => $about.trim_ascii_start()),+ }
             }
 
@@ -128,6 +129,8 @@ fields! {
     WriteBehindAck = "write_behind_ack", Namespace, Word;
     /// How values in memory are compressed while `compression_enabled` is on.
     CompressionMethod = "compression_method", Namespace, Word;
+    /// The time for which a node that has been replaced may stay down before it is removed; 0 means never.
+    RemoveAfterS = "remove_after_s", Cluster, Seconds;
 }
 
 impl Section {
@@ -155,11 +158,33 @@ impl Field {
         matches!(self, Self::DefaultBackend | Self::ReadFrom | Self::WriteBehindAck | Self::CompressionMethod)
     }
 
+    /// Returns whether the state keeps the field's value in a map, so that the field needs no code of its own to be stored,
+    /// shown, changed or restored. That is so for the cluster's fields from feature level 7 on.
+    #[doc(hidden)]
+    pub const fn is_mapped(self) -> bool {
+        self as u8 >= Self::RemoveAfterS as u8
+    }
+
+    /// Returns the [mapped](Self::is_mapped) fields.
+    #[doc(hidden)]
+    pub fn mapped() -> impl Iterator<Item = Self> {
+        Section::Cluster.fields().filter(|field| field.is_mapped())
+    }
+
+    /// Returns the default of a mapped field in a cluster that was formed at feature level 7 or later.
+    pub(in crate::cluster) fn in_new_cluster(self) -> u64 {
+        match self {
+            Self::RemoveAfterS => 3_600,
+            _ => self.built_in(),
+        }
+    }
+
     /// Returns the lowest feature level whose processes can decode this field.
     pub(crate) const fn level(self) -> FeatureLevel {
         match self {
             Self::WriteBehindAck => FeatureLevel::MEMORY_ACKS,
             Self::CompressionMethod => FeatureLevel::DICTIONARIES,
+            Self::RemoveAfterS => FeatureLevel::AUTOMATIC_REMOVAL,
             _ => FeatureLevel::CONFIG_FIELDS,
         }
     }
@@ -187,11 +212,13 @@ impl Field {
     }
 
     /// Returns the valid values.
-    pub(crate) fn range(self) -> RangeInclusive<u64> {
+    #[doc(hidden)]
+    pub fn range(self) -> RangeInclusive<u64> {
         match (self, self.kind()) {
             (Self::ReplicationFactor | Self::MinInSync, _) => 1..=COPIES_MAX.into(),
             (Self::RehomeAfterS, _) => 0..=WAIT_MAX_S.into(),
             (Self::ResetAfterS, _) => 1..=WAIT_MAX_S.into(),
+            (Self::RemoveAfterS, _) => 0..=(30 * WAIT_MAX_S).into(),
             (Self::DefaultTtl, _) => 0..=DEFAULT_TTL_MAX_SECONDS,
             (Self::CleanupInterval, _) => 1..=CLEANUP_INTERVAL_MAX_SECONDS,
             (_, Kind::Switch) => 0..=1,

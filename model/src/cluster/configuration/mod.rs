@@ -217,18 +217,28 @@ impl ClusterState {
     /// state machine knows only the built-in defaults, so routers must put this value into their commands.
     #[doc(hidden)]
     pub fn default_of(&self, field: Field) -> u64 {
-        let founded = self.default_lfu_aging.filter(|_| field == Field::LfuAging);
-        founded.map_or_else(|| field.built_in(), |aging| aging as u64)
+        match self.default_lfu_aging {
+            Some(aging) if field == Field::LfuAging => aging as u64,
+            Some(_) => field.in_new_cluster(),
+            None => field.built_in(),
+        }
+    }
+
+    /// Returns the value that one of the cluster's fields has.
+    #[doc(hidden)]
+    pub fn cluster_value(&self, field: Field) -> u64 {
+        self.own_value(Owner::Cluster, field).unwrap_or_else(|| field.built_in())
     }
 
     /// Gives [this cluster's default](Self::default_of) to the settings that a document unsets, or with `prune` omits.
     #[doc(hidden)]
     pub fn fill_in_defaults(&self, desired: &mut Desired, prune: bool) {
-        for &backend in Backend::ALL {
-            let setting =
-                Setting { owner: Owner::Space(DEFAULT_NAMESPACE.to_owned(), backend), field: Field::LfuAging };
+        let aging =
+            Backend::ALL.iter().map(|backend| (Owner::Space(DEFAULT_NAMESPACE.to_owned(), *backend), Field::LfuAging));
+        for (owner, field) in aging.chain(Field::mapped().map(|field| (Owner::Cluster, field))) {
+            let setting = Setting { owner, field };
             if desired.get(&setting).map_or(prune, Option::is_none) {
-                desired.insert(setting, Some(self.default_of(Field::LfuAging)));
+                desired.insert(setting, Some(self.default_of(field)));
             }
         }
     }
@@ -236,6 +246,7 @@ impl ClusterState {
     /// Returns the value that is set for a field, or `None` if it is unset.
     pub fn own_value(&self, owner: Owner<NamespaceId>, field: Field) -> Option<u64> {
         let value = match owner {
+            _ if field.is_mapped() => *self.mapped_fields.get(&(owner, field))?,
             Owner::Cluster if field == Field::DefaultBackend => self.default_backend? as u64,
             Owner::Cluster => field.in_settings(&self.settings),
             Owner::Namespace(id) => self.namespace_value(id, field)?,

@@ -254,7 +254,7 @@ fn in_force(state: &ClusterState, setting: &Setting) -> u64 {
 proptest! {
     #[test]
     fn after_any_applies_and_rollbacks_the_last_document_is_in_force(steps in prop::collection::vec(step(), 1..25)) {
-        let mut state = cluster();
+        let mut state = ClusterState { level: FeatureLevel::CURRENT, ..cluster() };
         let mut exports = vec![export(&state, Format::Yaml)];
         for step in steps {
             let before = state.configuration();

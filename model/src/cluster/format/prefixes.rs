@@ -16,7 +16,10 @@ pub(super) const V6: u8 = 6;
 
 /// Returns whether the fields that version 7 adds are empty.
 pub(super) fn fits_version_6(state: &ClusterState) -> bool {
-    state.unused_backends.is_empty() && state.default_lfu_aging.is_none()
+    state.unused_backends.is_empty()
+        && state.default_lfu_aging.is_none()
+        && state.mapped_fields.is_empty()
+        && state.removed_automatically.is_empty()
 }
 
 /// Returns whether the fields that version 6 adds are empty.
@@ -42,7 +45,10 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 
 /// Returns the encoded length of the fields that a version omits.
 fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
-    let mut newer = postcard::to_extend(&(&state.unused_backends, &state.default_lfu_aging), Vec::new())?;
+    let mut newer = postcard::to_extend(
+        &(&state.unused_backends, &state.default_lfu_aging, &state.mapped_fields, &state.removed_automatically),
+        Vec::new(),
+    )?;
     if version <= V5 {
         newer = postcard::to_extend(
             &(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks, &state.dictionary_namespaces),

@@ -3,7 +3,7 @@
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::FormatFault;
-use crate::cluster::state::ClusterState;
+use crate::cluster::{Field, Owner, state::ClusterState};
 
 impl ClusterState {
     /// Serializes this state as a backup, without the audit log, the history and the outcomes of recent proposals.
@@ -11,9 +11,23 @@ impl ClusterState {
         // These fields describe only the running cluster, and earlier releases could not read a backup with them.
         let mut state = self.without_memory();
         (state.maintenance, state.recent_loss, state.unused_backends, state.default_lfu_aging) = Default::default();
+        state.removed_automatically.clear();
+        // For the same reason, a mapped field is saved only if it differs from this cluster's default.
+        let values = Field::mapped().map(|field| (field, self.cluster_value(field)));
+        // Only a state that was read from a backup has entries with the built-in value, and it no longer knows that default.
+        let changed = values.filter(|(field, value)| {
+            *value != self.default_of(*field) || self.saved_value(*field) == Some(field.built_in())
+        });
+        state.mapped_fields = changed.map(|(field, value)| ((Owner::Cluster, field), value)).collect();
         let mut bytes = state.to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(bytes)
+    }
+
+    /// Returns the value of a mapped field in a state that was read from a backup, or `None` if that was its cluster's default.
+    #[doc(hidden)]
+    pub fn saved_value(&self, field: Field) -> Option<u64> {
+        self.mapped_fields.get(&(Owner::Cluster, field)).copied()
     }
 
     /// Verifies a backup's checksum and deserializes it, in any format version that this build knows.

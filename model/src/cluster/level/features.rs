@@ -247,6 +247,8 @@ impl FeatureLevel {
     /// Plans keep each range in two zones if they can, and add no replica by evicting while a zone is down and the range
     /// spans two others.
     pub const ZONE_SAFE_PLANS: Self = Self::V7;
+    /// The leader removes a node that has been replaced and stays down, after `remove_after_s`.
+    pub const AUTOMATIC_REMOVAL: Self = Self::V7;
     /// A stale item can be read without counting an access.
     pub const STALE_PEEKS: Self = Self::V7;
     /// A survey by pattern that ends early is extrapolated to the matching records.

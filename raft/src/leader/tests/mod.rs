@@ -8,6 +8,7 @@ mod maintenance;
 mod newcomers;
 mod plan;
 mod primaries;
+mod removals;
 mod replacement;
 mod replicas;
 mod silences;

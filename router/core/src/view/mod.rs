@@ -6,7 +6,7 @@ mod recent_holds;
 mod warm_ups;
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -273,6 +273,22 @@ impl ViewCell {
     /// Returns the results of the router's probes of the nodes.
     pub fn probes(&self) -> &Probes {
         &self.probes
+    }
+
+    /// Returns the nodes that are down and that the cluster does not miss, because others have taken their place.
+    #[doc(hidden)]
+    pub fn replaced_nodes(&self) -> BTreeSet<NodeId> {
+        let view = self.load();
+        let is_absent = |node: &NodeId| view.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(node));
+        let down = view.active_nodes().filter(|node| is_absent(node) || self.probes.is_failing(*node)).collect();
+        view.state.replaced_nodes(&down, &self.status().voters)
+    }
+
+    /// Returns the active nodes that have not been [replaced](Self::replaced_nodes).
+    #[doc(hidden)]
+    pub fn expected_nodes(&self) -> Vec<NodeId> {
+        let replaced = self.replaced_nodes();
+        self.load().active_nodes().filter(|node| !replaced.contains(node)).collect()
     }
 
     /// Returns the active nodes in the order in which to try them: beginning at position `start`, and with those last whose

@@ -119,7 +119,7 @@ pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
     let view = cx.front.shared.view.load();
     let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
     let (config, _) = view.state.config_of(namespace, view.default_backend());
-    config.max_memory.saturating_mul(view.active_nodes().count() as u64)
+    config.max_memory.saturating_mul(cx.front.shared.view.expected_nodes().len() as u64)
 }
 
 /// Returns the Redis eviction policy that is closest to the configured one. It is never a `volatile` policy, because

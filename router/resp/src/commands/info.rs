@@ -234,7 +234,8 @@ fn memory_lines(cx: &Context<'_>, cluster_stats: &ClusterStats) -> Vec<Line> {
     drop(peaks);
     let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
     let (config, _) = view.state.config_of(namespace, view.default_backend());
-    let (bytes_max, items_max) = (memory_max(cx), config.max_items.saturating_mul(view.active_nodes().count() as u64));
+    let node_count = cx.front.shared.view.expected_nodes().len() as u64;
+    let (bytes_max, items_max) = (memory_max(cx), config.max_items.saturating_mul(node_count));
     let ratio = |part: u64, whole: u64| if whole == 0 { 0.0 } else { part as f64 / whole as f64 };
     let binding_limit = match (bytes_max, items_max) {
         (0, 0) => "none",

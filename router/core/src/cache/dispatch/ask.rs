@@ -53,12 +53,12 @@ impl Dispatcher {
         self.nodes.control(&self.view.load_full(), node)?.call_typed(Method::Leases, &(), deadline).await
     }
 
-    /// Calls all active nodes concurrently.
+    /// Calls all active nodes concurrently, except those that are down and have been replaced.
     pub(crate) async fn ask_each<T, F>(&self, ask: impl Fn(NodeId) -> F) -> PerNode<T>
     where
         F: Future<Output = Result<T, CallError>>,
     {
-        let nodes: Vec<NodeId> = self.view.load().active_nodes().collect();
+        let nodes = self.view.expected_nodes();
         let responses = nodes.iter().map(|node| ask(*node));
         let responses = join_all(responses).await.into_iter().zip(nodes).map(|(response, node)| {
             if let Err(error) = &response {

@@ -212,6 +212,9 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let (backend_warnings, backend_notes) = api.cache.backend_findings(&nodes);
     warnings.extend(backend_warnings);
     notes.extend(backend_notes);
+    notes.extend(
+        api.shared.view.replaced_nodes().iter().map(|node| format!("node {node} is down, and has been replaced")),
+    );
     let of_nodes = findings
         .0
         .into_iter()

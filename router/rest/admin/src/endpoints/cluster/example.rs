@@ -129,7 +129,7 @@ pub(super) fn applied() -> Covered<PlanResponse> {
 }
 
 pub(super) fn settings_changed() -> Covered<SettingsChangeResponse> {
-    Covered(SettingsChangeResponse::new(&state().settings, 43), COVERAGE)
+    Covered(SettingsChangeResponse::of(&state(), 43), COVERAGE)
 }
 
 pub(super) fn node_changed() -> Covered<NodeChangeResponse> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::{Method, header::IF_MATCH};
-use ringhold_model::cluster::{Command, Settings, SettingsPatch};
+use ringhold_model::cluster::{ClusterState, Command, Field, Owner, Purpose, Section, SettingsPatch};
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Success, Tagged},
@@ -11,12 +11,15 @@ use ringhold_rest_core::{
 };
 use ringhold_router_core::cache::ADMIN;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
-use utoipa::ToSchema;
+use serde_json::{Map, Value, json};
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{RefOr, schema::Schema},
+};
 
 use super::{
     READ_CLUSTER, example,
-    response::{ClusterSettings, SettingsChangeResponse},
+    response::{ClusterSettings, SettingsChangeResponse, settings_schema},
 };
 use crate::endpoints::conditions::Resource;
 
@@ -26,7 +29,7 @@ pub(super) fn definitions() -> [Endpoint; 2] {
         .about("getClusterSettings", "operations", "Read the replication settings", "")
         .responds(
             "The settings.",
-            Tagged(Success(Current { settings: (&Settings::default()).into() }), 7),
+            Tagged(Success(Current { settings: ClusterSettings::of(&ClusterState::default()) }), 7),
             &[500, 503, 504],
         );
     let endpoint = EndpointBuilder::new(Method::PATCH, "/api/cluster/settings", ADMIN, patch)
@@ -51,29 +54,41 @@ struct Current {
 async fn read(api: Arc<ApiState>, input: Input) -> Result<Tagged<Success<Current>>, ApiError> {
     api.catch_up(CallKind::Read, input.deadline).await?;
     let state = &api.shared.view.load_full().state;
-    Ok(Tagged(Success(Current { settings: (&state.settings).into() }), Resource::Settings.tag(state)))
+    Ok(Tagged(Success(Current { settings: ClusterSettings::of(state) }), Resource::Settings.tag(state)))
 }
 
-/// The settings to change.
-#[derive(Deserialize, ToSchema)]
-struct ClusterSettingsPatch {
-    /// The number of replicas that each range should have, including the primary. Ranges have fewer if there are not enough nodes.
-    #[schema(minimum = 1_u64, maximum = 5_u64)]
-    replication_factor: Option<u8>,
-    /// The minimum number of in-sync replicas, including the primary, that a range needs to accept writes.
-    #[schema(minimum = 1_u64, maximum = 5_u64)]
-    min_in_sync: Option<u8>,
-    /// Whether rebalancing is paused. Lost replicas are still rebuilt.
-    moves_paused: Option<bool>,
-    /// The maximum bytes per second that each node sends to fill new replicas; 0 means no limit.
-    #[schema(maximum = 9_007_199_254_740_991_u64)]
-    fill_bytes_per_s: Option<u64>,
-    /// The number of seconds that a node may be down before its replicas are rebuilt on other nodes.
-    #[schema(maximum = 86_400_u64)]
-    rehome_after_s: Option<u32>,
-    /// The number of seconds that a range may have no serving replica before it is reset to empty.
-    #[schema(minimum = 1_u64, maximum = 86_400_u64)]
-    reset_after_s: Option<u32>,
+/// The settings to change, by name.
+#[derive(Deserialize)]
+struct ClusterSettingsPatch(Map<String, Value>);
+
+impl ToSchema for ClusterSettingsPatch {}
+
+impl PartialSchema for ClusterSettingsPatch {
+    fn schema() -> RefOr<Schema> {
+        settings_schema(Self::fields(), true).description(Some("The settings to change.")).into()
+    }
+}
+
+impl ClusterSettingsPatch {
+    fn fields() -> impl Iterator<Item = Field> {
+        Section::Cluster.fields().filter(|field| !field.is_beside_cache_config())
+    }
+
+    /// Returns a field's new value, which has been checked against the schema.
+    fn given(&self, field: Field) -> Option<u64> {
+        let value = self.0.get(field.name())?;
+        value.as_bool().map(u64::from).or_else(|| value.as_f64().map(|number| number as u64))
+    }
+
+    /// Returns the command that makes the changes, if there are any. It is one that every release knows, if that will do.
+    fn command(&self) -> Option<Command> {
+        let values: Vec<_> = Self::fields().filter_map(|field| Some((field, Some(self.given(field)?)))).collect();
+        if values.iter().any(|(field, _)| field.is_mapped()) {
+            let edits = vec![(Owner::Cluster, values)];
+            return Some(Command::Configure { edits, expected: None, purpose: Purpose::Apply, message: String::new() });
+        }
+        (!values.is_empty()).then(|| Command::PatchSettings { patch: SettingsPatch::of(|field| self.given(field)) })
+    }
 }
 
 /// Changes the given settings, and responds once every serving node has applied them.
@@ -81,26 +96,18 @@ async fn patch(
     api: Arc<ApiState>,
     input: Input<ClusterSettingsPatch>,
 ) -> Result<Tagged<Covered<SettingsChangeResponse>>, ApiError> {
-    let (deadline, given) = (input.deadline, &input.body);
-    let patch = SettingsPatch {
-        replication_factor: given.replication_factor,
-        min_in_sync: given.min_in_sync,
-        moves_paused: given.moves_paused,
-        fill_bytes_per_s: given.fill_bytes_per_s,
-        rehome_after_s: given.rehome_after_s,
-        reset_after_s: given.reset_after_s,
-    };
-    if patch == SettingsPatch::default() {
+    let Some(command) = input.body.command() else {
         return Err(input.invalid_body("Give at least one setting to change"));
-    }
+    };
+    let deadline = input.deadline;
     api.await_view(deadline, CallKind::Write).await?;
     if input.head.headers.contains_key(IF_MATCH) {
         api.catch_up(CallKind::Write, deadline).await?;
     }
-    let command = input.audited(Command::PatchSettings { patch });
+    let command = input.audited(command);
     let command = Resource::Settings.if_match(&input.head.headers, &api.shared.view.load().state, command)?;
     let (index, _) = api.propose(command, deadline).await?;
     let coverage = coverage_counts(&api.cache.barrier(index, deadline).await);
     let state = &api.shared.view.load_full().state;
-    Ok(Tagged(Covered(SettingsChangeResponse::new(&state.settings, index), coverage), Resource::Settings.tag(state)))
+    Ok(Tagged(Covered(SettingsChangeResponse::of(state, index), coverage), Resource::Settings.tag(state)))
 }

@@ -11,8 +11,8 @@ use ringhold_model::{
 
 use super::node_report::NodeReports;
 use crate::endpoints::cluster::response::{
-    ClusterNode, ClusterRanges, ClusterResponse, ClusterTransfers, ClusterZone, NodeAddresses, NodeUsage, Plan,
-    PlanState, RangeGroup, RefusedNode, ZoneShortfall, state_word,
+    ClusterNode, ClusterRanges, ClusterResponse, ClusterSettings, ClusterTransfers, ClusterZone, NodeAddresses,
+    NodeUsage, Plan, PlanState, RangeGroup, RefusedNode, ZoneShortfall, state_word,
 };
 
 /// The router's knowledge of the cluster.
@@ -67,7 +67,7 @@ impl ClusterResponse {
             zones: zones(view),
             plan: plan_row(view),
             transfers,
-            settings: (&view.state.settings).into(),
+            settings: ClusterSettings::of(view.state),
             maintenance: view.state.into(),
             feature_level_held_by: Vec::new(),
             refused_nodes: Vec::new(),

@@ -1,8 +1,15 @@
 //! The replication settings, and the response to changing them.
 
-use ringhold_model::cluster;
+use ringhold_model::cluster::{self, ClusterState, Field};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use serde_json::{Map, Value};
+use utoipa::{
+    PartialSchema, ToSchema,
+    openapi::{
+        RefOr,
+        schema::{ObjectBuilder, Schema, SchemaType, Type},
+    },
+};
 
 /// The replication settings of the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -19,6 +26,50 @@ pub struct ClusterSettings {
     pub rehome_after_s: u32,
     /// The number of seconds that a range may have no serving replica before it is reset to empty.
     pub reset_after_s: u32,
+    #[serde(flatten)]
+    #[schema(inline)]
+    mapped: MappedSettings,
+}
+
+/// The settings that have no field of their own in [`cluster::Settings`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct MappedSettings(Map<String, Value>);
+
+impl ToSchema for MappedSettings {}
+
+impl PartialSchema for MappedSettings {
+    fn schema() -> RefOr<Schema> {
+        settings_schema(Field::mapped(), false).into()
+    }
+}
+
+/// Returns the schema of an object with these numbers and switches. Those of a patch may be missing or null.
+pub(in crate::endpoints::cluster) fn settings_schema(
+    fields: impl Iterator<Item = Field>,
+    is_patch: bool,
+) -> ObjectBuilder {
+    /// The largest integer that no JSON parser confuses with its successor.
+    const EXACT_MAX: u64 = (1 << 53) - 1;
+    fields.fold(ObjectBuilder::new(), |object, field| {
+        let (minimum, maximum) = field.range().into_inner();
+        let of_type = |kind| {
+            let kind = if is_patch { SchemaType::from_iter([kind, Type::Null]) } else { SchemaType::Type(kind) };
+            ObjectBuilder::new().schema_type(kind).description(Some(field.about()))
+        };
+        let schema = match field.plain(minimum) {
+            Value::Bool(_) => of_type(Type::Boolean),
+            _ => of_type(Type::Integer).minimum(Some(minimum)).maximum(Some(maximum.min(EXACT_MAX))),
+        };
+        let object = object.property(field.name(), schema);
+        if is_patch { object } else { object.required(field.name()) }
+    })
+}
+
+impl ClusterSettings {
+    pub(in crate::endpoints::cluster) fn of(state: &ClusterState) -> Self {
+        let entry = |field: Field| (field.name().to_owned(), field.plain(state.cluster_value(field)));
+        Self { mapped: MappedSettings(Field::mapped().map(entry).collect()), ..Self::from(&state.settings) }
+    }
 }
 
 impl From<&cluster::Settings> for ClusterSettings {
@@ -31,7 +82,8 @@ impl From<&cluster::Settings> for ClusterSettings {
             rehome_after_s,
             reset_after_s,
         } = *settings;
-        Self { replication_factor, min_in_sync, moves_paused, fill_bytes_per_s, rehome_after_s, reset_after_s }
+        let mapped = MappedSettings::default();
+        Self { replication_factor, min_in_sync, moves_paused, fill_bytes_per_s, rehome_after_s, reset_after_s, mapped }
     }
 }
 
@@ -48,5 +100,10 @@ impl SettingsChangeResponse {
     /// Builds the response for settings that every serving node has applied.
     pub fn new(settings: &cluster::Settings, version: u64) -> Self {
         Self { message: "The settings are in force on every serving node", settings: settings.into(), version }
+    }
+
+    /// Like [`Self::new`], with all the settings of `state`.
+    pub(in crate::endpoints::cluster) fn of(state: &ClusterState, version: u64) -> Self {
+        Self { settings: ClusterSettings::of(state), ..Self::new(&state.settings, version) }
     }
 }
