@@ -4,6 +4,7 @@
 
 mod access;
 mod addresses;
+mod advice;
 mod arm;
 mod behind;
 mod certs;
@@ -42,6 +43,7 @@ mod replaced;
 mod resources;
 mod restarts;
 mod returns;
+mod rollouts;
 mod secret;
 mod settings;
 mod signals;

@@ -57,7 +57,7 @@ async fn a_node_in_a_small_container_becomes_ready_under_a_lower_limit_and_says_
 
     // The node holds two thirds of the ranges. A namespace's own limits do not lift that of the node.
     let shop = fleet.api().in_namespace("shop");
-    shop.patch("/api/cache/config", &serde_json::json!({"max_memory": 10 * CAP})).await.ok();
+    shop.patch("/api/cache/config", &json!({"max_memory": 10 * CAP})).await.ok();
     for api in [fleet.api(), shop] {
         let capacity = api.get("/api/cache/stats").await.ok()["capacity"].clone();
         assert!((CAP * 13 / 10..CAP * 16 / 10).contains(&capacity["memory"].as_u64().unwrap()), "{capacity}");
