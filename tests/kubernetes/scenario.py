@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import internal_tls
+import platforms
 import upgrades
 from control_plane import ControlPlane, until
 from pods import NAMESPACE, Pods
@@ -99,6 +100,7 @@ SCENARIOS = {
     "rollbacks": upgrades.rollbacks,
     "cluster_secret": internal_tls.cluster_secret,
     "trust_bundle": internal_tls.trust_bundle,
+    "platforms": platforms.platforms,
 }
 
 
