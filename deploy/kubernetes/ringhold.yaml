@@ -223,21 +223,23 @@ spec:
               value: ringhold-node-0.ringhold-node.default.svc.cluster.local:7400,ringhold-node-1.ringhold-node.default.svc.cluster.local:7400,ringhold-node-2.ringhold-node.default.svc.cluster.local:7400
             - name: RINGHOLD_SHUTDOWN_DELAY_MS
               value: "5000"
+            - {name: RINGHOLD_PROBE_PORT, value: "8001"}
 #redis             - {name: RINGHOLD_REDIS_PORT, value: "6379"}
           ports:
             - {name: http, containerPort: 8000}
+            - {name: probes, containerPort: 8001}
 #redis             - {name: redis, containerPort: 6379}
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 1
             failureThreshold: 60
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: probes}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: probes}
             periodSeconds: 2
             timeoutSeconds: 2
             # All routers say no while the cluster elects a leader, and reads go on meanwhile. A pod that is to stop leaves the service anyway.

@@ -223,6 +223,15 @@ class Chart(unittest.TestCase):
         for values, remedy in cases:
             self.assertIn(remedy, template(values).stderr)
 
+    def test_probes_use_their_own_port_unless_the_image_may_lack_it(self) -> None:
+        for tag, expected in {"": 8001, "v0.6.1-build": 8001, "0.5.0": 8000, "latest": 8000}.items():
+            [router] = [one for (kind, _), one in render({"image": {"tag": tag}}).items() if kind == "Deployment"]
+            [container] = router["spec"]["template"]["spec"]["containers"]
+            ports = {port["name"]: port["containerPort"] for port in container["ports"]}
+            probes = [container[f"{probe}Probe"] for probe in ("startup", "liveness", "readiness")]
+            self.assertEqual([ports[probe["httpGet"]["port"]] for probe in probes], 3 * [expected], tag)
+            self.assertEqual({"name": "RINGHOLD_PROBE_PORT", "value": "8001"} in container["env"], expected == 8001, tag)
+
     def test_zones_from_machines_need_kubernetes_1_34(self) -> None:
         values = {"node": {"zoneFromMachine": True}}
         self.assertIn("or 1.34 with the feature gate", template(values, kubernetes="1.32.0").stderr)

@@ -56,6 +56,9 @@ spec:
       {{- end }}
       {{- include "ringhold.spread" (dict "root" . "component" "router") | nindent 6 }}
       {{- $tls := include "ringhold.internalTls" (dict "root" . "component" "router") | fromYaml }}
+      {{- /* Images before 0.6.0 have no port for probes, and neither may one whose tag is no version. */}}
+      {{- $version := regexFind "^v?[0-9]+[.][0-9]+[.][0-9]+" (toString (.Values.image.tag | default .Chart.AppVersion)) }}
+      {{- $probePort := ternary "probes" "http" (semverCompare ">=0.6.0" ($version | default "0.0.0")) }}
       containers:
         - name: router
           image: {{ include "ringhold.image" . }}
@@ -68,6 +71,9 @@ spec:
               value: {{ include "ringhold.founders" . }}
             - name: RINGHOLD_SHUTDOWN_DELAY_MS
               value: {{ mul .Values.router.shutdownDelaySeconds 1000 | quote }}
+            {{- if eq $probePort "probes" }}
+            - {name: RINGHOLD_PROBE_PORT, value: "8001"}
+            {{- end }}
             {{- if include "ringhold.redisPort" . }}
             - {name: RINGHOLD_REDIS_PORT, value: "6379"}
             {{- end }}
@@ -79,20 +85,23 @@ spec:
             {{- end }}
           ports:
             - {name: http, containerPort: 8000}
+            {{- if eq $probePort "probes" }}
+            - {name: probes, containerPort: 8001}
+            {{- end }}
             {{- if include "ringhold.redisPort" . }}
             - {name: redis, containerPort: 6379}
             {{- end }}
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: {{ $probePort }}}
             periodSeconds: 1
             failureThreshold: 60
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: {{ $probePort }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: {{ $probePort }}}
             periodSeconds: 2
             timeoutSeconds: 2
             # All routers say no while the cluster elects a leader, and reads go on meanwhile. A pod that is to stop leaves the service anyway.
