@@ -182,7 +182,7 @@ pub(crate) struct SettingsArgs {
     /// Bytes per second that one node may send to fill new replicas, such as 64mb; 0 means no limit
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub(crate) fill_bytes_per_s: Option<u64>,
-    /// How long a node may be down before its replicas are rebuilt elsewhere and it loses its vote, as seconds or a duration such as 5m
+    /// How long a node may be down before its replicas are rebuilt elsewhere, as seconds or a duration such as 5m
     #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
     pub(crate) rehome_after_s: Option<u32>,
     /// Time until a range without any live replica is reset to empty, as seconds or a duration such as 1m

@@ -123,6 +123,14 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     }
     if status.feature_level < FeatureLevel::CURRENT.0 && status.feature_level_held_by.is_empty() {
         lines.push("upgrade not finished: new features stay off until all nodes run this release".to_owned());
+        lines.extend(status.nodes.iter().filter(|node| node.state == "down" && !cut_off.contains(&node.id)).map(
+            |node| {
+                format!(
+                    "level   node {} holds it back while it is down, because it may return with an older release",
+                    node.id
+                )
+            },
+        ));
     }
     if !status.plan.absent.is_empty() {
         let absent: Vec<_> = status.plan.absent.iter().map(ToString::to_string).collect();

@@ -78,6 +78,7 @@ fn what_is_out_of_the_ordinary_is_said() {
         );
         status["ranges"]["without_living_member"] = 2.into();
         status["feature_level"] = 0.into();
+        status["nodes"][1]["state"] = "down".into();
         status["settings"]["moves_paused"] = true.into();
         status["nodes"][0]["is_stopping"] = true.into();
         status["nodes"][0]["has_lease"] = serde_json::Value::Null;
@@ -85,6 +86,7 @@ fn what_is_out_of_the_ordinary_is_said() {
     });
     for part in [
         "upgrade not finished",
+        "node 2 holds it back while it is down",
         "leaves out node 3, 4",
         "share a zone",
         "2 WITHOUT A SERVING REPLICA",

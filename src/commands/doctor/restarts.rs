@@ -21,7 +21,7 @@ pub(super) fn interruptions(status: &Status) -> Vec<String> {
     let mut notes = Vec::new();
     let (nodes, needed) = (status.nodes.len(), usize::from(status.settings.min_in_sync));
     if nodes == 2 {
-        let note = "only one of two nodes can vote, so all requests fail while that one restarts or is down; a third node avoids that";
+        let note = "only one of two nodes can vote, so all requests fail if that one crashes, and its restart can pause them; a third node avoids that";
         notes.push(note.to_owned());
     }
     let replicas = usize::from(status.settings.replication_factor).min(nodes);
