@@ -195,8 +195,9 @@ impl Api {
             id: self.state.ids.choose(parsed.id.as_ref()),
             at: Instant::now(),
         };
-        self.book_request(command, (start, completed.at - start), completed.status(), completed.body_bytes());
-        self.state.record_request(method, path, completed.status(), completed.at - start, &completed.id);
+        let duration = completed.at - start;
+        self.book_request(command, (start, duration), completed.status(), completed.body_bytes());
+        self.state.record_request(method, path, completed.status(), duration, &completed.id);
         completed
     }
 

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use ringhold_model::{
     NamespaceId, RouterId,
     key::OWN_NAMESPACE,
@@ -82,34 +83,42 @@ impl Cache {
     /// # Errors
     /// The credential is no longer valid, the cluster is unreachable, or the namespace's quota is exhausted. No
     /// operation has been executed, and `on_outcome` has not been called.
-    pub async fn run(
+    pub fn run(
         &self,
         call: Call<'_>,
         ops: &dyn Operations,
         on_outcome: &mut Sink<'_>,
-    ) -> Result<Coverage, Failure> {
-        self.confirm(call.caller)?;
-        if !call.caller.is_bound_to_keys() {
-            return self.run_authorized(call, ops, on_outcome).await;
-        }
-        let is_allowed = |_: usize, key: &str| call.caller.check_key(key).is_ok();
-        let mut next = 0;
-        let mut report_forbidden = |until: usize, on_outcome: &mut Sink<'_>| {
-            for at in next..until {
-                if let Some(Err(forbidden)) = ops.subject(at).map(|subject| call.caller.check_key(subject.key)) {
-                    on_outcome(at, Outcome::Failed(forbidden));
+    ) -> impl Future<Output = Result<Coverage, Failure>> + Send {
+        self.run_checked(call, ops, on_outcome, !call.caller.is_bound_to_keys())
+    }
+
+    /// Runs those operations whose keys the caller may use, and fails the others.
+    fn run_allowed<'f, 's: 'f>(
+        &'f self,
+        call: Call<'f>,
+        ops: &'f dyn Operations,
+        on_outcome: &'f mut Sink<'s>,
+    ) -> BoxFuture<'f, Result<Coverage, Failure>> {
+        Box::pin(async move {
+            let is_allowed = |_: usize, key: &str| call.caller.check_key(key).is_ok();
+            let mut next = 0;
+            let mut report_forbidden = |until: usize, on_outcome: &mut Sink<'_>| {
+                for at in next..until {
+                    if let Some(Err(forbidden)) = ops.subject(at).map(|subject| call.caller.check_key(subject.key)) {
+                        on_outcome(at, Outcome::Failed(forbidden));
+                    }
                 }
-            }
-            next = until + 1;
-        };
-        let allowed = Selected { ops, has: &is_allowed };
-        let mut deliver = |at: usize, outcome: Outcome<'_>| {
-            report_forbidden(at, on_outcome);
-            on_outcome(at, outcome);
-        };
-        let coverage = Box::pin(self.run_authorized(call, &allowed, &mut deliver)).await?;
-        report_forbidden(ops.places(), on_outcome);
-        Ok(coverage)
+                next = until + 1;
+            };
+            let allowed = Selected { ops, has: &is_allowed };
+            let mut deliver = |at: usize, outcome: Outcome<'_>| {
+                report_forbidden(at, on_outcome);
+                on_outcome(at, outcome);
+            };
+            let coverage = self.run_checked(call, &allowed, &mut deliver, true).await?;
+            report_forbidden(ops.places(), on_outcome);
+            Ok(coverage)
+        })
     }
 
     /// Executes one operation, and returns its outcome as converted by the given function.
@@ -129,19 +138,38 @@ impl Cache {
         Ok(converted.expect("each operation has an outcome"))
     }
 
-    async fn run_authorized(
+    /// The rare branches are boxed, because each caller copies this future.
+    async fn run_checked(
         &self,
         call: Call<'_>,
         ops: &dyn Operations,
         on_outcome: &mut Sink<'_>,
+        are_keys_allowed: bool,
     ) -> Result<Coverage, Failure> {
-        let Some(namespace) = self.namespace_for(call, ops).await? else {
+        self.confirm(call.caller)?;
+        if !are_keys_allowed {
+            return self.run_allowed(call, ops, on_outcome).await;
+        }
+        let (mut namespace, mut may_have_quota) = (None, true);
+        {
+            let view = self.dispatcher.view.load();
+            if let Some(id) = view.namespace(call.namespace) {
+                (namespace, may_have_quota) = (Some(id), view.operations_per_second(id).is_some());
+            }
+        }
+        if namespace.is_none() {
+            namespace = Box::pin(self.namespace_for(call, ops)).await?;
+        }
+        let Some(namespace) = namespace else {
             for (at, action) in (0..ops.places()).filter_map(|at| Some((at, ops.action(at)?))) {
                 on_outcome(at, outcome_if_missing(&action));
             }
             return Ok(self.whole());
         };
-        let excess = self.charge_operations(namespace, ops, Some(call.caller)).await?;
+        let excess = match may_have_quota {
+            true => Box::pin(self.charge_operations(namespace, ops, Some(call.caller))).await?,
+            false => None,
+        };
         let unpaid = excess.as_ref().map_or(ops.places(), |(at, _)| *at);
         let is_paid = |at: usize, _: &str| at < unpaid;
         let paid = Selected { ops, has: &is_paid };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{body::Body, response::IntoResponse};
+use futures_util::future::BoxFuture;
 use http::{Method, Request};
 use ringhold_router_core::cache::{Caller, Permission};
 use tokio::time::Instant;
@@ -17,22 +18,25 @@ use crate::{
 
 impl ItemEndpoint {
     /// Runs the endpoint's handler for an admitted request.
-    pub async fn handle(
+    ///
+    /// The handler's state takes several kilobytes. On the heap it is not copied by each caller, and a request reuses memory
+    /// that is in the CPU cache, however many connections there are.
+    pub fn handle<'f, 'r: 'f>(
         self,
-        api: &ApiState,
-        caller: &Caller,
-        request: ItemRequest<'_>,
-    ) -> Result<ItemResponse, ApiError> {
+        api: &'f ApiState,
+        caller: &'f Caller,
+        request: ItemRequest<'r>,
+    ) -> BoxFuture<'f, Result<ItemResponse, ApiError>> {
         match self {
-            Self::Get => get::get(api, caller, request).await,
-            Self::Set => set::set(api, caller, request).await,
-            Self::GetBatch => batch::get_batch(api, caller, request).await,
-            Self::SetBatch => batch::set_batch(api, caller, request).await,
-            Self::Delete => delete::delete(api, caller, request).await,
-            Self::DeleteBatch => batch::delete_batch(api, caller, request).await,
-            Self::Incr => atomic::incr(api, caller, request).await,
-            Self::Getset => atomic::getset(api, caller, request).await,
-            Self::Touch => atomic::touch(api, caller, request).await,
+            Self::Get => Box::pin(get::get(api, caller, request)),
+            Self::Set => Box::pin(set::set(api, caller, request)),
+            Self::GetBatch => Box::pin(batch::get_batch(api, caller, request)),
+            Self::SetBatch => Box::pin(batch::set_batch(api, caller, request)),
+            Self::Delete => Box::pin(delete::delete(api, caller, request)),
+            Self::DeleteBatch => Box::pin(batch::delete_batch(api, caller, request)),
+            Self::Incr => Box::pin(atomic::incr(api, caller, request)),
+            Self::Getset => Box::pin(atomic::getset(api, caller, request)),
+            Self::Touch => Box::pin(atomic::touch(api, caller, request)),
         }
     }
 
