@@ -3,7 +3,10 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering::Relaxed},
+        atomic::{
+            AtomicU64,
+            Ordering::{Acquire, Relaxed, Release},
+        },
     },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -22,12 +25,14 @@ const MEASUREMENT_MAX: Duration = Duration::from_micros(500);
 pub(crate) struct Clock {
     origin: Instant,
     offset_ms: AtomicU64,
+    /// The monotonic millisecond in which the offset was last compared with the system's clock.
+    checked_ms: AtomicU64,
     agreed: Arc<AgreedTime>,
 }
 
 impl Clock {
     pub(crate) fn new(agreed: Arc<AgreedTime>) -> Self {
-        Self { origin: agreed.origin(), offset_ms: AtomicU64::new(0), agreed }
+        Self { origin: agreed.origin(), offset_ms: AtomicU64::new(0), checked_ms: AtomicU64::new(u64::MAX), agreed }
     }
 
     /// Returns the current time.
@@ -37,7 +42,13 @@ impl Clock {
 
     /// Returns the time at an instant that the caller has just read.
     pub(crate) fn at(&self, now: Instant) -> Now {
-        self.with_wall_clock(now, || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+        let mono_ms = (now - self.origin).as_millis() as u64;
+        if self.checked_ms.load(Acquire) == mono_ms {
+            return Now { mono_ms, wall_ms: mono_ms + self.agreed.corrected(self.offset_ms.load(Relaxed)) };
+        }
+        let time = self.with_wall_clock(now, || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
+        self.checked_ms.store(mono_ms, Release);
+        time
     }
 
     fn with_wall_clock(&self, now: Instant, wall_clock: impl Fn() -> Duration) -> Now {

@@ -33,6 +33,8 @@ const LARGE_FRAME_BYTES: usize = 256 << 10;
 pub(crate) struct Pipe<S> {
     stream: S,
     inbox: BytesMut,
+    /// Whether nothing has been received since the empty inbox was last rewound.
+    is_rewound: bool,
     /// The send buffer. Its first `written` bytes have been written to the stream.
     outbox: Vec<u8>,
     written: usize,
@@ -56,7 +58,7 @@ pub(crate) enum ReadOutcome {
 impl<S: Stream> Pipe<S> {
     pub(crate) fn new(stream: S) -> Self {
         let (inbox, outbox, splices) = Default::default();
-        Self { stream, inbox, outbox, written: 0, splices, is_held_back: false, large_at: None }
+        Self { stream, inbox, is_rewound: false, outbox, written: 0, splices, is_held_back: false, large_at: None }
     }
 
     /// Removes and returns the payload of the next complete frame in the inbox.
@@ -75,6 +77,7 @@ impl<S: Stream> Pipe<S> {
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
         self.reserve_inbox();
         self.inbox.extend_from_slice(bytes);
+        self.is_rewound = false;
     }
 
     /// Returns the number of bytes that have yet to be written.
@@ -137,6 +140,7 @@ impl<S: Stream> Pipe<S> {
         self.reserve_inbox();
         let reading = pin!(self.stream.read_buf(&mut self.inbox));
         let read = ready!(reading.poll(cx))?;
+        self.is_rewound = false;
         Poll::Ready(Ok(if read == 0 { ReadOutcome::Ended } else { ReadOutcome::Read }))
     }
 
@@ -159,9 +163,12 @@ impl<S: Stream> Pipe<S> {
     }
 
     fn reserve_inbox(&mut self) {
+        if self.is_rewound && (READ_BYTES_MIN..=KEEP_BYTES_MAX).contains(&self.inbox.capacity()) {
+            return;
+        }
         if self.inbox.is_empty() {
             // Reuse the buffer from its start, which is still in the CPU cache.
-            let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
+            self.is_rewound = self.inbox.try_reclaim(self.inbox.capacity() + 1);
             if !self.should_keep(self.inbox.capacity()) {
                 self.inbox = BytesMut::new();
             }

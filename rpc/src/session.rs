@@ -3,9 +3,9 @@
 use std::{
     future::poll_fn,
     io,
-    pin::{Pin, pin},
+    pin::pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, Waker},
     time::Duration,
 };
 
@@ -15,7 +15,7 @@ use ringhold_model::{
     wire::{Fault, Method, encode_onto},
 };
 use tokio::{task::yield_now, time::Instant};
-use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     alarm::Alarm,
@@ -106,25 +106,31 @@ impl<S: Stream> Session<S> {
     /// Handles bytes that were read from the stream before the session began.
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.pipe.receive(bytes);
-        self.handle_arrived()
+        self.handle_arrived(Instant::now())
     }
 
     pub(crate) async fn run(mut self, cancel: &CancellationToken) -> io::Result<()> {
         {
-            let mut cancelled = pin!(cancel.cancelled());
-            poll_fn(|cx| self.poll(cx, cancelled.as_mut())).await?;
+            let (mut cancelled, mut registered) = (pin!(cancel.cancelled()), Waker::noop().clone());
+            let polling = poll_fn(|cx| {
+                // Polling the token takes two locks, and is needed only to give it a new waker.
+                let is_cancelled = if registered.will_wake(cx.waker()) {
+                    cancel.is_cancelled()
+                } else {
+                    registered.clone_from(cx.waker());
+                    cancelled.as_mut().poll(cx).is_ready()
+                };
+                self.poll(cx, is_cancelled)
+            });
+            polling.await?;
         }
         // The peer has disconnected or its grace period is over, so a failure to close cleanly is ignored.
         poll_fn(|cx| self.pipe.poll_shutdown(cx)).await.or(Ok(()))
     }
 
     /// Reads, handles and writes as much as possible. Becomes ready when the connection has ended.
-    fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-        cancelled: Pin<&mut WaitForCancellationFuture<'_>>,
-    ) -> Poll<io::Result<()>> {
-        if self.drain_deadline.is_none() && cancelled.poll(cx).is_ready() {
+    fn poll(&mut self, cx: &mut Context<'_>, is_cancelled: bool) -> Poll<io::Result<()>> {
+        if is_cancelled && self.drain_deadline.is_none() {
             self.begin_draining()?;
         }
         loop {
@@ -156,7 +162,7 @@ impl<S: Stream> Session<S> {
         let has_resumed = !self.waiting.is_empty() && self.resume_waiting()?;
         match self.slice {
             Slice::Over => return Ok(Step::Yield),
-            Slice::Resumed => return self.handle_arrived().map(|()| Step::Again),
+            Slice::Resumed => return self.handle_arrived(Instant::now()).map(|()| Step::Again),
             Slice::New | Slice::Running(_) => {}
         }
         if self.waiting_bytes <= self.limits.reply_bytes_max
@@ -166,7 +172,7 @@ impl<S: Stream> Session<S> {
                 return Ok(Step::Done);
             }
             self.received_at = Instant::now();
-            self.handle_arrived()?;
+            self.handle_arrived(self.received_at)?;
             return Ok(Step::Again);
         }
         if has_resumed { Ok(Step::Again) } else { self.check_timers(cx) }
@@ -252,10 +258,11 @@ impl<S: Stream> Session<S> {
     }
 
     /// Handles the complete requests in the inbox, or lets them wait if the link is full. It stops when the slice is over.
-    fn handle_arrived(&mut self) -> io::Result<()> {
-        let now = Instant::now();
+    fn handle_arrived(&mut self, now: Instant) -> io::Result<()> {
         // Deadlines are checked here too, because a connection that always has data to read never polls its timer.
-        if let Some(passed) = now.checked_sub(TIMERS_LATE_MAX) {
+        if !self.deferred.is_empty()
+            && let Some(passed) = now.checked_sub(TIMERS_LATE_MAX)
+        {
             self.deferred.expire(passed);
         }
         let (start, is_resumed) = match self.slice {
