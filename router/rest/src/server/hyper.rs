@@ -22,7 +22,10 @@ use hyper::{
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ringhold_rest_core::parse::raw_path;
-use ringhold_router_core::connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
+use ringhold_router_core::{
+    connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo},
+    usage,
+};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{
@@ -73,7 +76,10 @@ where
         .serve_connection(TokioIo::new(WriteOnce::new(io)), service);
     let ended = poll_fn(|context| match Pin::new(&mut connection).poll(context) {
         Poll::Ready(ended) => Poll::Ready(Some(ended)),
-        Poll::Pending if is_between.load(Relaxed) && matches!(activity.phase(), Phase::Idle(_)) => Poll::Ready(None),
+        Poll::Pending if matches!(activity.phase(), Phase::Idle(_)) => {
+            usage::end_request();
+            if is_between.load(Relaxed) { Poll::Ready(None) } else { Poll::Pending }
+        }
         Poll::Pending => Poll::Pending,
     });
     match ended.await {
