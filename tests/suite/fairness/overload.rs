@@ -56,7 +56,11 @@ async fn only_the_namespace_whose_clients_give_up_gets_503_and_its_refused_write
         assert_eq!((response.status, response.header("retry-after")), (503, Some("1")), "{}", response.text);
         assert_eq!(response.json()["outcome"], "not_applied", "{}", response.text);
         assert!(response.text.contains("more requests than"), "{}", response.text);
-        assert_eq!(team.get(&format!("/api/cache/get/{key}")).await.ok()["found"], false);
+        // The writes that were given up may still fill the queue.
+        let path = format!("/api/cache/get/{key}");
+        let read =
+            wait::until("the overload to end", async || Some(team.get(&path).await).filter(|read| read.status != 503));
+        assert_eq!(read.await.ok()["found"], false);
     }
     let metrics = cluster.api().get("/metrics").await.text;
     for series in
