@@ -21,6 +21,10 @@ use crate::{
 
 /// A body is held twice: as it has arrived, and in the frames that are sent to the nodes.
 const COPIES: usize = 2;
+
+/// A body of up to this many bytes counts once more. Thousands of them can wait for a node that has stalled, each with its parsed
+/// items, the slack of its buffers and the frames of its retry.
+const NUMEROUS_BYTES_MAX: u64 = 512 * 1024;
 /// The maximum number of bytes to preallocate for a body, because `Content-Length` cannot be trusted.
 const RESERVE_MAX: usize = 256 * 1024;
 /// The maximum number of bytes to preallocate for a raw value. It covers the default limit of a value, so that the
@@ -82,7 +86,9 @@ async fn read_within(
     }
     let duration = timeouts.for_body(declared.unwrap_or(bytes_max as u64));
     let missing = declared.map_or(bytes_max, |length| length as usize);
-    let mut upload = Upload { duration, end: None, is_declared: declared.is_some(), missing, reserved: 0, step: None };
+    let copies = COPIES + usize::from(declared.is_some_and(|length| length <= NUMEROUS_BYTES_MAX));
+    let mut upload =
+        Upload { duration, copies, end: None, is_declared: declared.is_some(), missing, reserved: 0, step: None };
     upload.reserve_rest().await?;
     let Some(first) = upload.next_chunk(body).await? else { return Ok(Bytes::new()) };
     if declared == Some(first.len() as u64) {
@@ -103,6 +109,8 @@ async fn read_within(
 /// The timeout and the memory of one body that is being read.
 struct Upload {
     duration: Duration,
+    /// The multiple of its bytes that the body counts as.
+    copies: usize,
     /// The deadline, which is set when the reader first has to wait. Most bodies have already arrived, so they need no
     /// clock read.
     end: Option<Instant>,
@@ -117,14 +125,14 @@ struct Upload {
 impl Upload {
     async fn reserve_rest(&mut self) -> Result<(), ApiError> {
         if self.is_declared {
-            usage::hold_in_turn(COPIES * (self.missing - self.reserved)).await.map_err(refusal)?;
+            usage::hold_in_turn(self.copies * (self.missing - self.reserved)).await.map_err(refusal)?;
             self.reserved = self.missing;
         }
         Ok(())
     }
 
     fn release_rest(&mut self) {
-        usage::release(COPIES * std::mem::take(&mut self.reserved));
+        usage::release(self.copies * std::mem::take(&mut self.reserved));
     }
 
     /// Returns the next piece of the body, once it has memory.
@@ -171,8 +179,9 @@ impl Upload {
         }
         if bytes > self.reserved {
             let (needed, most) = (bytes - self.reserved, self.missing.saturating_sub(self.reserved));
-            let ahead = usage::hold_ahead(COPIES * needed, COPIES.saturating_mul(most)).await.map_err(refusal)?;
-            self.reserved = bytes + ahead / COPIES;
+            let ahead =
+                usage::hold_ahead(self.copies * needed, self.copies.saturating_mul(most)).await.map_err(refusal)?;
+            self.reserved = bytes + ahead / self.copies;
         }
         Ok(())
     }
