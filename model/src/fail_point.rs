@@ -89,11 +89,17 @@ fail_points! {
     "C8" TrustOutdatedFolder "A node starts on an outdated copy of its data folder."
     "C10" LeaveToAbsentMembers "A restarted node with rows leaves its ranges to members that are down."
     "O2" JoinRunningRemoval "An invalidation takes the result of an identical one whose walk has already begun."
+    "R1" DropUnwrittenValues "A cached value makes room although its row is not written yet."
+    "R2" ForgetInvalidatedWrites "A pending write that is invalidated before it reaches the journal gets no row there."
+    "R2" ForgetUnseenWrites "A full replica that applies a pending write together with its invalidation gives it no row in the journal."
+    "R4" LimitRestoredWrites "A restart discards the pending writes that exceed the node's limits."
+    "R6" ConfirmRefusedRows "A replica confirms rows that its disk has refused."
+    "R7" TrustDamagedRows "Rows are read without a look at their checksum."
 }
 
 thread_local! {
     /// A bit set of the fail points that are enabled on this thread.
-    static SET: Cell<u64> = const { Cell::new(0) };
+    static SET: Cell<u128> = const { Cell::new(0) };
 }
 
 impl FailPoint {
@@ -108,7 +114,7 @@ impl FailPoint {
         SET.set(SET.get() | self.bit());
     }
 
-    const fn bit(self) -> u64 {
-        1 << self as u64
+    const fn bit(self) -> u128 {
+        1 << self as u32
     }
 }

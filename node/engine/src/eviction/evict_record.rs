@@ -3,19 +3,11 @@
 
 use super::cause::Cause;
 use crate::{
-    records::{Block, Reason, Slot},
+    records::{Block, Reason},
     table::{Change, Effect, Shard, Shared},
 };
 
 impl Shard {
-    /// Whether a record's value must stay in memory because it has not been written to its backend or to this node's
-    /// disk yet.
-    pub(crate) fn is_pinned(&self, shared: &Shared, slot: &Slot) -> bool {
-        let block = slot.block();
-        block.is_dirty()
-            || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
-    }
-
     /// Evicts a record of a range that this node leads, and notifies its policy if it is in an eviction list.
     pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);

@@ -5,6 +5,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use ringhold_model::{
     config::Backend,
+    fail_point::FailPoint,
     value::Tier,
     wire::{Action, Fault, PointOp},
 };
@@ -159,7 +160,8 @@ impl Engine {
             // A node that dirty records have taken over its limit adds none of its own, so that the excess cannot build up.
             let adds_to_excess = self.shared.dirty.is_overdrawn.load(Relaxed) && is_dirty(context, op);
             margin = if adds_to_excess { Margin::Excess } else { Margin::None };
-            if !is_freed && context.is_restored && is_dirty(context, op) {
+            let is_restored = context.is_restored && !FailPoint::LimitRestoredWrites.is_set();
+            if !is_freed && is_restored && is_dirty(context, op) {
                 // A replica may have acknowledged this write beyond its limit, and only the journal has it.
                 self.shared.dirty.is_overdrawn.store(true, Relaxed);
                 margin = Margin::Overdraft;

@@ -19,13 +19,6 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Whether the record's row must be deleted to keep the item from coming back after a restart of all nodes. The
-    /// rows of expired and wiped records are never restored anyway, because a row stores its deadline and the disk
-    /// stores which ranges its node has lost.
-    pub(crate) fn needs_row_deleted(self) -> bool {
-        !matches!(self, Self::Expired | Self::Wiped)
-    }
-
     /// Returns the cause of later misses of the key. A wiped record has none, because its key lives on at other nodes.
     pub(crate) fn miss_cause(self) -> Option<MissCause> {
         match self {
@@ -35,10 +28,5 @@ impl Reason {
             Self::Invalidated => Some(MissCause::Invalidated),
             Self::Wiped => None,
         }
-    }
-
-    /// Whether a client was told that the item is gone.
-    pub(crate) fn is_acknowledged(self) -> bool {
-        matches!(self, Self::Deleted | Self::Invalidated)
     }
 }

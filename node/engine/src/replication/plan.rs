@@ -81,7 +81,7 @@ impl<'a> Plan<'a> {
                 if record.block.is_uncached() && self.shared.local.has_tiers(info.backend) {
                     let location =
                         RecordLocation { namespace: info.namespace, backend: info.backend, hash: effect.hash };
-                    self.shared.local.valueless.lock().insert(location);
+                    self.shared.local.set_valueless(location, true);
                 }
                 self.store(shard, info, effect.hash, record.clone())
             }
@@ -397,8 +397,7 @@ impl Planned<'_> {
                 ((!is_cleared).then_some(reason), 0),
             );
             if let Some(block) = self.invalidated_write.filter(|_| !is_cleared) {
-                shared.register_row(self.info, self.hash, &block, false);
-                shard.drop_row(shared, (unlinked.space, self.hash), &block, (Some(reason), 0));
+                shard.drop_unseen_row(shared, (self.info, self.hash), &block);
             }
             if is_cleared && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
                 space.purged(unlinked.generation, unlinked.record.deadline_ms, unlinked.part);

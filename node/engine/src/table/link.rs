@@ -116,7 +116,7 @@ impl Shard {
         let old = self.slots.get(at).block();
         self.drop_other_row(shared, (info.number, hash), old, &block);
         if old.is_dirty() && !block.is_dirty() {
-            self.drop_journal_row(shared, (info.number, hash), old);
+            self.end_flush(shared, (info.number, hash), old);
         }
         let before = Counted { hash, version: old.version(), charge: (shared.charge)(old) };
         let new = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };

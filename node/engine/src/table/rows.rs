@@ -1,14 +1,16 @@
-//! Tracks which backend rows must be written or deleted when a record is inserted, replaced or removed.
+//! Queues the writes and deletions of rows that [`StoredState`] decides on when a record is inserted, replaced or removed.
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use ringhold_model::{Version, config::Backend, value::Stub};
+use ringhold_model::{Version, config::Backend, fail_point::FailPoint, value::Stub};
 
 use super::{
     shard::{Shard, Shared},
     space::SpaceInfo,
 };
-use crate::records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, Slot};
+use crate::records::{
+    Block, Deletion, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, Slot, StoredEvent, StoredState,
+};
 
 impl Shared {
     /// Registers the row of a record that is being inserted into the table, if it needs one.
@@ -21,30 +23,30 @@ impl Shared {
 
     /// Registers a record that has a row in a backend, or needs one on this node's disk.
     fn register_backed_record(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
-        let in_tiers = block.is_in_tiers();
-        if in_tiers {
+        let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
+        self.note_row(info, block);
+        let state = self.local.state(location, block);
+        let actions = state.on(StoredEvent::Stored { has_row: has_row && !info.defers_rows });
+        let is_pinned = StoredState { is_unwritten: true, ..state }.on(StoredEvent::Considered).is_pinned;
+        let mut pinned_bytes = if is_pinned { (self.charge)(block) } else { 0 };
+        if actions.flushes {
+            self.dirty.add(location, std::mem::take(&mut pinned_bytes));
+        }
+        if actions.writes_row {
+            self.local.add_unwritten(location, pinned_bytes);
+        }
+    }
+
+    /// Records that this node and a space have had the row of this record.
+    pub(crate) fn note_row(&self, info: &SpaceInfo, block: &Block) {
+        if block.is_in_tiers() {
             self.has_tiers.store(true, Relaxed);
         }
         if block.is_placeholder() {
             self.has_placeholders.store(true, Relaxed);
         }
-        let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
-        let is_dirty = block.is_dirty();
-        if is_dirty {
-            self.dirty.add(location);
-        }
-        let lacks_row = !in_tiers || is_dirty || (block.is_cached() && (!has_row || info.defers_rows));
-        if self.note_row(info, block) && lacks_row {
-            self.local.add_unwritten(location);
-        }
-    }
-
-    /// Records that a space has had the row of this record. Returns whether the row is on this node's disk.
-    pub(crate) fn note_row(&self, info: &SpaceInfo, block: &Block) -> bool {
-        let is_local = self.local.has_row_of(info.backend, block);
         info.seen_rows.any.store(true, Relaxed);
-        info.seen_rows.local.fetch_or(is_local, Relaxed);
-        is_local
+        info.seen_rows.local.fetch_or(self.local.has_row_of(info.backend, block), Relaxed);
     }
 
     /// Queues an orphaned row for deletion. `after` is the sequence number that must be committed first; see
@@ -54,62 +56,74 @@ impl Shared {
         rows: Rows,
         location: RecordLocation,
         (block, stamp): (&Block, Version),
-        (reason, after): (Reason, u64),
+        (deletion, after): (Deletion, u64),
     ) {
         let in_tiers = block.is_in_tiers();
         let block = if block.value().len() > STUB_BYTES { block.without_value() } else { block.clone() };
-        self.dropped.add(rows, DroppedRow { location, block, stamp, number: 0, in_tiers, after }, reason);
+        self.dropped.add(rows, DroppedRow { location, block, stamp, number: 0, in_tiers, after }, deletion);
     }
 }
 
 impl Shard {
-    /// Queues the rows of a removed record for deletion. Each node deletes those on its own disk, and the primary those in
-    /// shared backends. The replicas do that too if the primary's death must not leave the row behind.
-    ///
-    /// A cleared record has no `reason`. Nobody waits for its rows, because they carry their old generation.
+    /// Returns whether a record's value must stay in memory, because a store does not have it yet.
+    #[inline]
+    pub(crate) fn is_pinned(&self, shared: &Shared, slot: &Slot) -> bool {
+        let block = slot.block();
+        let state = || Some(shared.local.state(self.location_of(slot)?, block));
+        block.has_row() && state().is_some_and(|state| state.on(StoredEvent::Considered).is_pinned)
+    }
+
+    /// Queues the rows of a removed record for deletion. A cleared record has no `reason`.
     pub(crate) fn drop_row(
         &self,
         shared: &Shared,
         (number, hash): (u16, u64),
         block: &Block,
-        (reason, after): (Option<Reason>, u64),
+        removal: (Option<Reason>, u64),
     ) {
         let Some(space) = &self.spaces[usize::from(number)] else { return };
         let (namespace, backend) = (space.namespace, space.backend);
         let is_plain = backend == Backend::Memory && !shared.local.has(backend);
-        if is_plain && !shared.has_tiers.load(Relaxed) {
+        if !is_plain || shared.has_tiers.load(Relaxed) {
+            let location = RecordLocation { namespace, backend, hash };
+            self.drop_rows(shared, (number, location), (block, shared.local.state(location, block)), removal);
+        }
+    }
+
+    /// Like [`Shard::drop_row`], for a dirty record that was invalidated before it entered the table.
+    pub(crate) fn drop_unseen_row(&self, shared: &Shared, (info, hash): (&SpaceInfo, u64), block: &Block) {
+        if FailPoint::ForgetUnseenWrites.is_set() {
             return;
         }
-        let location = RecordLocation { namespace, backend, hash };
-        // A row normally expires with its record. But if this record's row was never written, the key's previous row
-        // is still there, and a later delete or invalidation must wait until it is gone.
-        let reason = match reason {
-            Some(Reason::Expired) if block.is_dirty() || shared.local.is_unwritten(location) => Reason::Deleted,
-            reason => reason.unwrap_or(Reason::Expired),
-        };
-        let is_local = if block.is_in_tiers() { shared.local.has_tiers(backend) } else { shared.local.has(backend) };
-        let is_for_replicas = (block.is_dirty() && reason.needs_row_deleted()) || reason == Reason::Invalidated;
-        let is_mine = || {
-            reason != Reason::Wiped && (is_for_replicas || self.parts[self.part_index(shared, hash)].range.is_primary())
-        };
-        let stamp = match block.stub() {
-            Some(stub) => (is_local || is_mine()).then_some(stub.stamp),
-            None => is_local.then(|| shared.local.last_row()),
-        };
-        // A delete removes the backend's row first, but an invalidation only queues it.
-        let lacks_journal = reason == Reason::Invalidated && block.is_dirty() && shared.local.is_unwritten(location);
-        if lacks_journal {
-            shared.local.invalidated.lock().insert(location, block.clone());
+        let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
+        shared.note_row(info, block);
+        shared.dirty.is_used.store(true, Relaxed);
+        let state = StoredState { is_unwritten: true, ..shared.local.state(location, block) };
+        self.drop_rows(shared, (info.number, location), (block, state), (Some(Reason::Invalidated), 0));
+    }
+
+    fn drop_rows(
+        &self,
+        shared: &Shared,
+        (number, location): (u16, RecordLocation),
+        (block, state): (&Block, StoredState),
+        (reason, after): (Option<Reason>, u64),
+    ) {
+        let is_primary = self.parts[self.part_index(shared, location.hash)].range.is_primary();
+        let actions = state.on(StoredEvent::Removed { reason, is_primary });
+        if actions.hides_row {
+            shared.local.add_invalidated(location, block.clone());
         }
-        if let Some(stamp) = stamp {
-            shared.queue_orphan(backend.into(), location, (block, stamp), (reason, after));
+        if let Some(deletion) = actions.deletes_row {
+            let stamp = block.stub().map_or_else(|| shared.local.last_row(), |stub| stub.stamp);
+            shared.queue_orphan(location.backend.into(), location, (block, stamp), (deletion, after));
         }
         // The journal's row is queued last, because it stays for as long as the backend's row is queued.
-        if block.is_dirty() {
-            self.drop_journal_row(shared, (number, hash), block);
+        if actions.deletes_journal_row {
+            self.drop_journal_row(shared, (number, location), block);
         }
-        if lacks_journal {
-            shared.local.add_unwritten(location);
+        if actions.hides_row {
+            shared.local.keep_unwritten(location);
         }
     }
 
@@ -125,22 +139,29 @@ impl Shard {
         }
     }
 
-    /// Queues a write-behind record's journal row for deletion, after the record has been flushed, replaced or removed.
-    pub(crate) fn drop_journal_row(&self, shared: &Shared, (space, hash): (u16, u64), block: &Block) {
-        let (Some(stub), Some(own)) = (block.stub(), &self.spaces[usize::from(space)]) else { return };
-        let location = RecordLocation { namespace: own.namespace, backend: own.backend, hash };
+    /// Ends the wait of a dirty record that has been flushed, or replaced by a record that is not dirty.
+    pub(crate) fn end_flush(&self, shared: &Shared, (number, hash): (u16, u64), block: &Block) {
+        let Some(space) = &self.spaces[usize::from(number)] else { return };
+        let location = RecordLocation { namespace: space.namespace, backend: space.backend, hash };
+        if shared.local.state(location, block).on(StoredEvent::Flushed).deletes_journal_row {
+            self.drop_journal_row(shared, (number, location), block);
+        }
+    }
+
+    fn drop_journal_row(&self, shared: &Shared, (number, location): (u16, RecordLocation), block: &Block) {
+        let Some(stub) = block.stub() else { return };
         let is_other = |at: u32| {
             let other = self.slots.get(at).block();
             other.is_dirty() && other.key_bytes() != block.key_bytes()
         };
         // The location stays dirty if another dirty key has the same hash.
-        if !self.at_hash(space, hash).any(is_other) {
-            shared.dirty.locations.lock().remove(&location);
+        if !self.at_hash(number, location.hash).any(is_other) {
+            shared.dirty.remove(location);
             shared.local.needs_no_row(location);
         }
         // While a backend is down, a row that waits for it must not hold up those who wait for the whole journal.
-        let reason = if shared.dropped.has(own.backend, location) { Reason::Evicted } else { Reason::Deleted };
-        shared.queue_orphan(Rows::Journal, location, (block, stub.stamp), (reason, 0));
+        let deletion = if shared.dropped.has(location.backend, location) { Deletion::Owed } else { Deletion::Awaited };
+        shared.queue_orphan(Rows::Journal, location, (block, stub.stamp), (deletion, 0));
     }
 
     /// Returns the slots of a space that have this hash.

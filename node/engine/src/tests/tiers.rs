@@ -10,7 +10,7 @@ use ringhold_model::{
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
     Item, Options, Outcome, RecordLocation, Rows, StubWrite,
-    records::{reason::Reason, stub::to_bytes},
+    records::{Deletion, stub::to_bytes},
     table::Shortage,
 };
 
@@ -232,15 +232,16 @@ fn a_sweep_covers_the_orphans_that_overflowed_the_queue() {
     rig.put("k", written(1).as_bytes());
     let (block, of) = (item(&rig, "k").expect("it is there").block, Rows::Of(Backend::Memory));
     let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
-    let queue_orphan = |reason| rig.engine.shared.queue_orphan(of, location, (&block, block.version()), (reason, 0));
-    (0..300_000).for_each(|_| queue_orphan(Reason::Wiped));
+    let queue_orphan =
+        |deletion| rig.engine.shared.queue_orphan(of, location, (&block, block.version()), (deletion, 0));
+    (0..300_000).for_each(|_| queue_orphan(Deletion::Optional));
     assert!(rig.engine.are_rows_gone(of, u64::MAX), "nobody waits for these");
-    (0..300_000).for_each(|_| queue_orphan(Reason::Deleted));
+    (0..300_000).for_each(|_| queue_orphan(Deletion::Awaited));
     let lost = rig.engine.lost_rows(of).expect("more than there is room for");
     let kept = rig.engine.take_dropped(of, usize::MAX);
     rig.engine.rows_gone(of, &kept);
     assert!(!rig.engine.are_rows_gone(of, 0));
-    queue_orphan(Reason::Deleted);
+    queue_orphan(Deletion::Awaited);
     rig.engine.rows_swept(of, lost);
     assert!(rig.engine.are_rows_gone(of, kept.len() as u64) && !rig.engine.are_rows_gone(of, u64::MAX));
 }

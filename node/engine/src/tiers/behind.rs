@@ -38,14 +38,14 @@ impl Engine {
 
     /// Returns the number of dirty records on this node, as primary or replica.
     pub fn dirty_count(&self) -> usize {
-        self.shared.dirty.locations.lock().len()
+        self.shared.dirty.locations().len()
     }
 
     /// Returns whether a namespace may add a dirty (not yet flushed) record. Any namespace may while the node holds
     /// fewer than `max`. Beyond that, a reserve of 10 % of `max` is open only to namespaces that hold less than 1 % of
     /// `max`, so that one namespace's backlog does not block the others.
     pub fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
-        let locations = self.shared.dirty.locations.lock();
+        let locations = self.shared.dirty.locations();
         let is_small = || {
             let first = |backend| RecordLocation { namespace, backend, hash: 0 };
             let of_backend =
@@ -79,11 +79,10 @@ impl Engine {
         after: Option<RecordLocation>,
         (until_ms, max): (u64, usize),
     ) -> Vec<RecordLocation> {
-        let locations = self.shared.dirty.locations.lock();
+        let locations = self.shared.dirty.locations();
         let locations = locations.range((after.map_or(Unbounded, Excluded), Unbounded));
-        let is_wanted =
-            |(location, since): &(&RecordLocation, &u64)| location.backend == backend && **since <= until_ms;
-        locations.filter(is_wanted).take(max).map(|(location, _)| *location).collect()
+        let is_wanted = |(location, since): &(RecordLocation, u64)| location.backend == backend && *since <= until_ms;
+        locations.filter(is_wanted).take(max).map(|(location, _)| location).collect()
     }
 
     /// Returns the unsealed dirty records at a location for flushing, if this node serves its range as the primary.
@@ -150,7 +149,7 @@ impl Engine {
             before: None,
         });
         let former = shard.slots.get_mut(at).block.replace(current.in_tier(Tier::Both));
-        shard.drop_journal_row(shared, (info.number, location.hash), &current);
+        shard.end_flush(shared, (info.number, location.hash), &current);
         drop(shard);
         drop(former);
         true
@@ -166,13 +165,13 @@ impl Engine {
             leads.extend(shard.lock().parts.iter().map(|part| part.range.is_primary()));
         }
         let mut lags = BTreeMap::<(NamespaceId, Backend), Lag>::new();
-        let locations = self.shared.dirty.locations.lock();
+        let locations = self.shared.dirty.locations();
         let is_mine = |location: &RecordLocation| leads[(location.hash >> (64 - self.shared.range_bits)) as usize];
-        for (location, since) in locations.iter().filter(|(location, _)| is_mine(location)) {
+        for (location, since) in locations.range(..).filter(|(location, _)| is_mine(location)) {
             let space = (location.namespace, location.backend);
             let lag = lags.entry(space).or_insert(Lag { space, records: 0, oldest_ms: 0 });
             lag.records += 1;
-            lag.oldest_ms = lag.oldest_ms.max(now.mono_ms.saturating_sub(*since));
+            lag.oldest_ms = lag.oldest_ms.max(now.mono_ms.saturating_sub(since));
         }
         lags.into_values().collect()
     }

@@ -1,6 +1,6 @@
 //! The queue of orphaned rows, which no record refers to any more and which the node must delete from their backends.
 
-use std::{ops::RangeInclusive, sync::atomic::Ordering::Relaxed};
+use std::ops::RangeInclusive;
 
 use ringhold_model::{
     value::{Kind, Stub},
@@ -8,7 +8,7 @@ use ringhold_model::{
 };
 
 use crate::{
-    records::{Block, DroppedRow, Reason, RecordLocation, Rows},
+    records::{Block, Deletion, DroppedRow, RecordLocation, Rows},
     table::Engine,
 };
 
@@ -45,10 +45,9 @@ impl Engine {
         let block = Block::build(key, &NewRecord { form: stub.into(), ..NewRecord::new(b"0", Kind::Json) }, 0);
         let Some((info, block)) = view.space(location.namespace, location.backend).zip(block) else { return };
         shared.note_row(info, &block);
-        shared.has_tiers.fetch_or(block.is_in_tiers(), Relaxed);
-        shared.queue_orphan(location.backend.into(), location, (&block, stub.stamp), (Reason::Deleted, 0));
+        shared.queue_orphan(location.backend.into(), location, (&block, stub.stamp), (Deletion::Awaited, 0));
         if block.is_dirty() {
-            shared.queue_orphan(Rows::Journal, location, (&block, stub.stamp), (Reason::Evicted, 0));
+            shared.queue_orphan(Rows::Journal, location, (&block, stub.stamp), (Deletion::Owed, 0));
         }
     }
 

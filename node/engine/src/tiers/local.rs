@@ -55,8 +55,12 @@ impl Engine {
     /// Returns at most `max` locations whose records may lack their local row, in ascending order from `after`,
     /// exclusive.
     pub fn unwritten_locations(&self, after: Option<RecordLocation>, max: usize) -> Vec<RecordLocation> {
-        let unwritten = self.shared.local.unwritten.lock();
-        unwritten.range((after.map_or(Unbounded, Excluded), Unbounded)).take(max).copied().collect()
+        let unwritten = self.shared.local.unwritten();
+        unwritten
+            .range((after.map_or(Unbounded, Excluded), Unbounded))
+            .take(max)
+            .map(|(location, _)| location)
+            .collect()
     }
 
     /// Returns whether a record at this location may lack its local row.
@@ -93,12 +97,12 @@ impl Engine {
     /// Returns all locations of a space whose records may lack their local row.
     pub fn unwritten_in(&self, namespace: NamespaceId, backend: Backend) -> Vec<RecordLocation> {
         let location = |hash| RecordLocation { namespace, backend, hash };
-        self.shared.local.unwritten.lock().range(location(0)..=location(u64::MAX)).copied().collect()
+        self.shared.local.unwritten().range(location(0)..=location(u64::MAX)).map(|(location, _)| location).collect()
     }
 
     /// Returns the number of locations whose records may lack their local row.
     pub fn unwritten_count(&self) -> usize {
-        self.shared.local.unwritten.lock().len()
+        self.shared.local.unwritten().len()
     }
 
     /// Returns the records at a location that need a local row, and marks them as written. If writing fails,
@@ -153,7 +157,7 @@ impl Engine {
             found.push(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty });
         }
         let is_vacant = shard.at_hash(info.number, location.hash).next().is_none();
-        let invalidated = local.invalidated.lock().get(&location).filter(|_| is_vacant).cloned();
+        let invalidated = local.invalidated(location).filter(|_| is_vacant);
         if let Some(block) = invalidated
             && let (Some(Stub { stamp: row, .. }), Ok(block)) = (block.stub(), self.opened(info.key(), &block))
         {
@@ -171,7 +175,7 @@ impl Engine {
     /// Returns the write-through records at a location that arrived without their value. The caller must get each value from
     /// another node, write its row, and then call [`Engine::settle_valueless`].
     pub fn valueless(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
-        if !self.shared.local.valueless.lock().contains(&location) {
+        if !self.shared.local.is_valueless(location) {
             return Vec::new();
         }
         let (view, home) = (self.view.load(), self.home(location));
@@ -186,7 +190,7 @@ impl Engine {
         let found: Vec<_> =
             space.flat_map(|info| shard.at_hash(info.number, location.hash)).filter_map(record).collect();
         if found.is_empty() {
-            self.shared.local.valueless.lock().remove(&location);
+            self.shared.local.set_valueless(location, false);
         }
         found
     }
@@ -196,13 +200,13 @@ impl Engine {
         if let Some((shard, at)) = self.find(written.location, written.block.key_bytes())
             && shard.slots.get(at).block().version() == written.block.version()
         {
-            self.shared.local.valueless.lock().remove(&written.location);
+            self.shared.local.set_valueless(written.location, false);
         }
     }
 
     /// Marks a location as unwritten again, after its row could not be written.
     pub fn postpone(&self, location: RecordLocation) {
-        self.shared.local.add_unwritten(location);
+        self.shared.local.keep_unwritten(location);
     }
 
     /// Replaces a record's value with a stub after its row has been written. Returns `false` if the record has been
@@ -240,7 +244,7 @@ impl Engine {
         }
         let is_same_version = slot.block().version() == block.version();
         if is_same_version {
-            self.shared.local.unwritten.lock().remove(&location);
+            self.shared.local.needs_no_row(location);
         }
         if is_same_version && slot.block().is_passing() && !shard.is_cleared(slot) {
             let uncached = slot.block().without_value();

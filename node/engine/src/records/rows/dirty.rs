@@ -1,18 +1,18 @@
 //! Tracks the write-behind records that their backend does not have yet.
 
 use std::{
-    collections::BTreeMap,
+    ops::Deref,
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
 use parking_lot::Mutex;
 
-use super::RecordLocation;
+use super::{Backlog, RecordLocation};
 
 /// The locations of dirty records, each with the monotonic time in milliseconds at which it became dirty.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
-    pub locations: Mutex<BTreeMap<RecordLocation, u64>>,
+    locations: Mutex<Backlog>,
     /// A coarse clock, updated when a cluster state is applied and by regular maintenance. It is relaxed because it is
     /// only used for timestamps.
     now_ms: AtomicU64,
@@ -31,12 +31,21 @@ impl Dirty {
 
     /// Marks a location as dirty. If it already is, it keeps its earlier timestamp, because the backend has been out of
     /// date since then.
-    pub(crate) fn add(&self, location: RecordLocation) {
+    pub(crate) fn add(&self, location: RecordLocation, bytes: u64) {
         self.is_used.store(true, Relaxed);
-        self.locations.lock().entry(location).or_insert_with(|| self.now_ms.load(Relaxed));
+        self.locations.lock().add(location, self.now_ms.load(Relaxed), bytes);
+    }
+
+    pub(crate) fn remove(&self, location: RecordLocation) {
+        self.locations.lock().remove(location);
+    }
+
+    /// Locks the locations for reading.
+    pub(crate) fn locations(&self) -> impl Deref<Target = Backlog> {
+        self.locations.lock()
     }
 
     pub(crate) fn has(&self, location: RecordLocation) -> bool {
-        self.locations.lock().contains_key(&location)
+        self.locations.lock().has(location)
     }
 }

@@ -8,8 +8,8 @@ use std::{
 use parking_lot::{Mutex, MutexGuard};
 use ringhold_model::{Version, config::Backend};
 
-use super::RecordLocation;
-use crate::records::{block::Block, reason::Reason};
+use super::{Deletion, RecordLocation};
+use crate::records::block::Block;
 
 /// The queue length at which bulk removals pause, and at which rows of expired or wiped records are no longer queued.
 const WAITING_MAX: usize = 65_536;
@@ -97,18 +97,18 @@ impl Dropped {
         self.0[rows.into().number()].lock()
     }
 
-    pub(crate) fn add(&self, rows: Rows, mut row: DroppedRow, reason: Reason) {
+    pub(crate) fn add(&self, rows: Rows, mut row: DroppedRow, deletion: Deletion) {
         let mut queue = self.of(rows);
-        if queue.rows.len() >= if reason.needs_row_deleted() { KEPT_MAX } else { WAITING_MAX } {
-            queue.lost += u64::from(reason.is_acknowledged());
+        if queue.rows.len() >= if deletion == Deletion::Optional { WAITING_MAX } else { KEPT_MAX } {
+            queue.lost += u64::from(deletion == Deletion::Awaited);
             return;
         }
         row.number = queue.next;
         queue.next += 1;
-        if reason.is_acknowledged() {
+        if deletion == Deletion::Awaited {
             queue.open.insert(row.number);
         }
-        if reason.needs_row_deleted() {
+        if deletion != Deletion::Optional {
             queue.locations.insert((row.location, row.number));
         }
         queue.rows.push_back(row);

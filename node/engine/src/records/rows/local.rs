@@ -2,13 +2,14 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Deref,
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
 use parking_lot::Mutex;
 use ringhold_model::{Epoch, Incarnation, Version, config::Backend};
 
-use super::RecordLocation;
+use super::{Backlog, Held, RecordLocation, StoredState};
 use crate::records::Block;
 
 /// The state of the local disk backends, shared by all shards.
@@ -22,14 +23,13 @@ pub(crate) struct Local {
     /// The sequence number in the newest stamp that this node has given a local row. Relaxed ordering is enough,
     /// because the stamps of one key are assigned and compared under its shard's lock.
     last_row: AtomicU64,
-    /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
-    /// one entry per record.
-    pub unwritten: Mutex<BTreeSet<RecordLocation>>,
+    /// The locations of records that arrived with their value and have not been written to disk yet.
+    unwritten: Mutex<Backlog>,
     /// The locations of write-through records that arrived without their value, because their primary had no room for it.
-    pub valueless: Mutex<BTreeSet<RecordLocation>>,
+    valueless: Mutex<BTreeSet<RecordLocation>>,
     /// The dirty records that were invalidated before they reached the journal. Each still needs its row there while the backend has
     /// the key's older row, which a restart would otherwise restore.
-    pub invalidated: Mutex<BTreeMap<RecordLocation, Block>>,
+    invalidated: Mutex<BTreeMap<RecordLocation, Block>>,
     /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
     pub has_deferred: AtomicBool,
 }
@@ -69,20 +69,66 @@ impl Local {
 
     /// Whether a record's row, if it has one, is on this node's disk, either in its backend or in the journal.
     pub(crate) fn has_row_of(&self, backend: Backend, block: &Block) -> bool {
-        block.is_dirty() || if block.is_in_tiers() { self.has_tiers(backend) } else { self.has(backend) }
+        block.is_dirty() || self.has_store_of(backend, block)
     }
 
-    /// Queues a record to be written to disk.
-    pub(crate) fn add_unwritten(&self, location: RecordLocation) {
-        self.unwritten.lock().insert(location);
+    fn has_store_of(&self, backend: Backend, block: &Block) -> bool {
+        if block.is_in_tiers() { self.has_tiers(backend) } else { self.has(backend) }
+    }
+
+    /// Returns the stored state of the record at a location.
+    pub(crate) fn state(&self, location: RecordLocation, block: &Block) -> StoredState {
+        let (held, is_local) = (Held::of(block), self.has_store_of(location.backend, block));
+        StoredState { held, is_local, is_unwritten: (is_local || held != Held::Whole) && self.is_unwritten(location) }
+    }
+
+    /// Queues a record to be written to disk. Until then, it pins `bytes`.
+    pub(crate) fn add_unwritten(&self, location: RecordLocation, bytes: u64) {
+        self.unwritten.lock().add(location, 0, bytes);
+    }
+
+    /// Queues a location again, unless it still is.
+    pub(crate) fn keep_unwritten(&self, location: RecordLocation) {
+        let mut unwritten = self.unwritten.lock();
+        if !unwritten.has(location) {
+            unwritten.add(location, 0, 0);
+        }
+    }
+
+    /// Locks the unwritten locations for reading.
+    pub(crate) fn unwritten(&self) -> impl Deref<Target = Backlog> {
+        self.unwritten.lock()
+    }
+
+    /// Records whether the record at a location waits for its value, to write its row.
+    pub(crate) fn set_valueless(&self, location: RecordLocation, is_valueless: bool) {
+        let mut valueless = self.valueless.lock();
+        if is_valueless {
+            valueless.insert(location)
+        } else {
+            valueless.remove(&location)
+        };
+    }
+
+    pub(crate) fn is_valueless(&self, location: RecordLocation) -> bool {
+        self.valueless.lock().contains(&location)
+    }
+
+    /// Keeps a dirty record that was invalidated before it reached the journal.
+    pub(crate) fn add_invalidated(&self, location: RecordLocation, block: Block) {
+        self.invalidated.lock().insert(location, block);
+    }
+
+    pub(crate) fn invalidated(&self, location: RecordLocation) -> Option<Block> {
+        self.invalidated.lock().get(&location).cloned()
     }
 
     /// Removes a location from the records to be written.
     pub(crate) fn needs_no_row(&self, location: RecordLocation) {
-        self.unwritten.lock().remove(&location);
+        self.unwritten.lock().remove(location);
     }
 
-    /// Forgets an [invalidated](Self::invalidated) record, because the backend's rows up to `stamp` are hidden or deleted.
+    /// Forgets an invalidated record, because the backend's rows up to `stamp` are hidden or deleted.
     pub(crate) fn forget_invalidated(&self, location: RecordLocation, stamp: Version) {
         let mut invalidated = self.invalidated.lock();
         if invalidated.get(&location).and_then(Block::stub).is_some_and(|stub| stub.stamp <= stamp) {
@@ -92,7 +138,7 @@ impl Local {
 
     /// Whether a record at this location may still have to be written to disk.
     pub(crate) fn is_unwritten(&self, location: RecordLocation) -> bool {
-        self.unwritten.lock().contains(&location)
+        self.unwritten.lock().has(location)
     }
 
     /// Returns the newest stamp that has been given to a local row. A record without a stub does not know its row's

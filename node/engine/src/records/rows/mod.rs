@@ -1,6 +1,8 @@
 //! Work queues for the rows that backends store. The engine fills them as records change, and the node's tiering code
 //! does the IO.
 //!
+//! - `state`: what each event does to an item's value and rows.
+//! - `backlog`: the records that wait for a store, and the memory that they pin.
 //! - `local`: rows to write to this node's disk.
 //! - `dirty`: write-behind records that their backend does not have yet.
 //! - `dropped`: rows to delete.
@@ -11,13 +13,15 @@ use std::sync::atomic::AtomicBool;
 
 use ringhold_model::{NamespaceId, config::Backend};
 
+mod backlog;
 pub(crate) mod dirty;
 pub(crate) mod dropped;
 pub(crate) mod loads;
 pub(crate) mod local;
 mod placeholder;
+mod state;
 
-pub(crate) use self::{dirty::*, local::*};
+pub(crate) use self::{backlog::*, dirty::*, local::*, state::*};
 pub use self::{dropped::*, loads::*, placeholder::*};
 
 /// Identifies a record by its space and hash. Two keys can share a location if their hashes collide.
