@@ -93,6 +93,10 @@ impl Engine {
         let mut without = [false; POOL_LISTS];
         without[STRUCTURES_LIST] = are_structures_last;
         while let Some(list) = fullest_list(pools, budget.is_bound_by_items(), without) {
+            if list == UNCACHED && self.spares_stored_items(context.only.map(Arc::as_ref), pools) {
+                without[list] = true;
+                continue;
+            }
             match self.evict_of(pools, list, context) {
                 Some(false) if are_structures_last => break,
                 Some(is_evicted) => return is_evicted,

@@ -73,6 +73,12 @@ impl Shard {
         block.has_row() && state().is_some_and(|state| state.on(StoredEvent::Considered).is_pinned)
     }
 
+    /// Returns whether an eviction must leave a record alone. `spares_stored` is the result of
+    /// [`Engine::spares_stored_items`](super::Engine::spares_stored_items).
+    pub(crate) fn is_spared(&self, shared: &Shared, slot: &Slot, spares_stored: bool) -> bool {
+        self.is_pinned(shared, slot) || (spares_stored && slot.block().is_uncached())
+    }
+
     /// Queues the rows of a removed record for deletion. A cleared record has no `reason`.
     pub(crate) fn drop_row(
         &self,
@@ -123,7 +129,7 @@ impl Shard {
             self.drop_journal_row(shared, (number, location), block);
         }
         if actions.hides_row {
-            shared.local.keep_unwritten(location);
+            shared.local.add_unwritten(location, (shared.charge)(block));
         }
     }
 

@@ -10,6 +10,7 @@ use ringhold_model::{
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
     Item, Options, Outcome, RecordLocation, Rows, StubWrite,
+    eviction::LargeInUse,
     records::{Deletion, stub::to_bytes},
     table::Shortage,
 };
@@ -346,4 +347,35 @@ fn only_an_item_with_a_row_reports_write_through() {
         ["before", "after"].map(|key| item(&rig, key).unwrap().strategy),
         [Strategy::Lru, Strategy::WriteThrough]
     );
+}
+
+#[test]
+fn pinned_values_get_half_of_the_memory_and_small_namespaces_a_reserve() {
+    let mut rig = Rig::new(CacheConfig { max_memory: 100_000, ..unlimited() });
+    let has_room = |rig: &Rig, namespace, key: &str| {
+        rig.engine.has_room_to_pin(RecordLocation { namespace, backend: Backend::Memory, hash: rig.hash(key) })
+    };
+    (0..2_000).for_each(|n| rig.put(&format!("stored{n}"), written(1).as_bytes()));
+    let mut pinned = 0;
+    while has_room(&rig, DEFAULT, "new") {
+        rig.put(&format!("k{pinned:04}"), unwritten(1).as_bytes());
+        pinned += 1;
+    }
+    let charge = (rig.engine.shared.charge)(&item(&rig, "k0000").unwrap().block);
+    assert_eq!(pinned, 50_000_u64.div_ceil(charge));
+    assert!(has_room(&rig, DEFAULT, "k0000") && has_room(&rig, OTHER, "new"));
+    assert!(rig.delete("k0000") && has_room(&rig, DEFAULT, "new"));
+}
+
+#[test]
+fn no_stored_item_makes_room_for_a_replica_in_place_of_pinned_values() {
+    for is_flushed in [false, true] {
+        let mut rig = Rig::new(CacheConfig { max_items: 20, ..unlimited() });
+        (0..5).for_each(|n| rig.put(&format!("stored{n}"), written(1).as_bytes()));
+        let pending = if is_flushed { written(1) } else { unwritten(1) };
+        (0..20).for_each(|n| rig.put(&format!("k{n}"), pending.as_bytes()));
+        let (range, shortage) = (rig.range_of("stored0"), Shortage { space: None, items: 0, bytes: 10_000 });
+        rig.engine.evict_in_range(range, shortage, (u64::MAX, LargeInUse::NONE), rig.now);
+        assert_eq!(item(&rig, "stored0").is_some(), !is_flushed, "without pinned values, there are too many items");
+    }
 }

@@ -45,14 +45,17 @@ impl Engine {
     /// fewer than `max`. Beyond that, a reserve of 10 % of `max` is open only to namespaces that hold less than 1 % of
     /// `max`, so that one namespace's backlog does not block the others.
     pub fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
+        // An invalidated write keeps its place until the journal has hidden the backend's older row.
+        let invalidated = self.shared.local.invalidated_count();
         let locations = self.shared.dirty.locations();
+        let count = locations.len() + invalidated;
         let is_small = || {
             let first = |backend| RecordLocation { namespace, backend, hash: 0 };
             let of_backend =
                 |backend| locations.range(first(backend)..=RecordLocation { hash: u64::MAX, ..first(backend) });
             Backend::ALL.iter().copied().flat_map(of_backend).nth(max.saturating_sub(1) / 100).is_none()
         };
-        locations.len() < max || (locations.len() - max < max.div_ceil(10) && is_small())
+        count < max || (count - max < max.div_ceil(10) && is_small())
     }
 
     /// Returns whether there is a dirty record at a location.

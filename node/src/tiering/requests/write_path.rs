@@ -108,9 +108,12 @@ impl Serving<'_> {
     /// Checks that a write-behind write can be accepted.
     ///
     /// # Errors
-    /// `Overloaded` if too many items are dirty, and `BackendDown` if the journal or the local disk is unavailable.
+    /// `Overloaded` if too many items or bytes are pending, and `BackendDown` if the journal or the local disk is unavailable.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (stores, backend) = (&self.tiering.stores, self.request.backend);
+        if !self.engine.has_room_to_pin(self.location(op)) {
+            return Err(Fault::Overloaded);
+        }
         if !self.store.is_shared() {
             return self.store.check_available().map_err(|error| fault_of(self.store.backend(), error, true));
         }

@@ -119,6 +119,10 @@ impl Local {
         self.invalidated.lock().insert(location, block);
     }
 
+    pub(crate) fn invalidated_count(&self) -> usize {
+        self.invalidated.lock().len()
+    }
+
     pub(crate) fn invalidated(&self, location: RecordLocation) -> Option<Block> {
         self.invalidated.lock().get(&location).cloned()
     }

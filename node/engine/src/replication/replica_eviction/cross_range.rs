@@ -52,6 +52,8 @@ struct VictimFilter {
     counts_items: bool,
     /// Identifies the large, recently used records, which must not be evicted.
     large: LargeInUse,
+    /// Whether items whose values are only in their write store must not be evicted.
+    spares_stored: bool,
 }
 
 impl Engine {
@@ -67,7 +69,7 @@ impl Engine {
             return true;
         }
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
-        let large = self.large_in_use(shortage, now);
+        let (large, spares_stored) = (self.large_in_use(shortage, now), self.spares_stored_items_for(&view, shortage));
         let average_bytes = self.shared.total.bytes() / self.shared.total.items().max(1);
         let is_bulk = items == 0 && bytes > 2 * EVICTIONS_MAX as u64 * average_bytes;
         let exact_max = if is_bulk { EVICTIONS_BEFORE_BULK } else { EVICTIONS_MAX };
@@ -80,7 +82,7 @@ impl Engine {
             // reservation, which protects its remaining items.
             let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space) else { break };
             let Some(list) = fullest_list(&pools, items > 0, without) else { break };
-            let filter = VictimFilter { member, only, counts_items: bytes == 0, large };
+            let filter = VictimFilter { member, only, counts_items: bytes == 0, large, spares_stored };
             match self.evict_first_for(&filter, &pools, list, now) {
                 Some(freed) => {
                     items = items.saturating_sub(freed.0);
@@ -98,7 +100,7 @@ impl Engine {
                 let Some((only, pools)) = self.pools_for_shortage(&view, shortage.space).filter(|_| bytes > 0) else {
                     break;
                 };
-                let filter = VictimFilter { member, only, counts_items: false, large };
+                let filter = VictimFilter { member, only, counts_items: false, large, spares_stored };
                 let share = bytes.div_ceil((self.shards.len() - number) as u64);
                 let to_drop = shard.lock().evict_bytes_for(&self.shared, &filter, &pools, share, now);
                 bytes = bytes.saturating_sub(to_drop.iter().map(self.shared.charge).sum());
@@ -234,7 +236,7 @@ impl Shard {
             && filter.only.is_none_or(|only| only == slot.space)
             && !(filter.counts_items && charge::items(slot.block()) == 0)
             && !self.is_cleared(slot)
-            && !self.is_pinned(shared, slot)
+            && !self.is_spared(shared, slot, filter.spares_stored)
             && !filter.large.covers(shared, slot)
     }
 }

@@ -36,6 +36,8 @@ struct Search<'a> {
     newest: u64,
     /// Identifies the large, recently used records, which must not be evicted.
     large: LargeInUse,
+    /// Whether items whose values are only in their write store must not be evicted.
+    spares_stored: bool,
 }
 
 impl Engine {
@@ -53,6 +55,7 @@ impl Engine {
         let view = self.view.load();
         let Shortage { space, items, bytes } = shortage;
         let Some((only, pools)) = self.pools_for_shortage(&view, space) else { return false };
+        let spares_stored = self.spares_stored_items_for(&view, shortage);
         let mut shard = self.shard_of(self.start_of(range)).lock();
         let mut search = Search {
             view: &view,
@@ -64,6 +67,7 @@ impl Engine {
             steps_left: EXAMINED_MAX,
             newest,
             large,
+            spares_stored,
         };
         let (mut to_drop, mut without) = (Vec::new(), [false; POOL_LISTS]);
         // While a range is entering the lists, they may hold only its newest records.
@@ -93,6 +97,13 @@ impl Engine {
         let view = self.view.load();
         let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
         LargeInUse::of(info.and_then(|info| info.pool.budget.as_ref()).unwrap_or(&self.shared.total), now)
+    }
+
+    /// Applies [`Engine::spares_stored_items`] to a member's shortage. This node's pinned values stand in for the member's.
+    pub(crate) fn spares_stored_items_for(&self, view: &View, shortage: Shortage) -> bool {
+        let limit = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
+        let spares = |(_, pools): (_, Vec<_>)| self.spares_stored_items(limit.map(|info| &*info.pool), &pools);
+        self.has_tiers() && self.pools_for_shortage(view, shortage.space).is_some_and(spares)
     }
 
     /// Returns the number of the space that a [`Shortage`] names, if any, and the pools to evict from. Returns `None`
@@ -160,6 +171,7 @@ impl Shard {
                     if is_here
                         && search.only.is_none_or(|only| only == slot.space)
                         && !self.is_cleared(slot)
+                        && !self.is_spared(shared, slot, search.spares_stored)
                         && !search.large.covers(shared, slot)
                     {
                         items = items.saturating_sub(charge::items(slot.block()));
@@ -200,7 +212,7 @@ impl Shard {
                     // A record that is not charged as an item cannot relieve a shortage of items.
                     && (charge::items(slot.block()) > 0 || search.bytes > 0)
                     && !self.is_cleared(slot)
-                    && !self.is_pinned(shared, slot)
+                    && !self.is_spared(shared, slot, search.spares_stored)
                     && !search.large.covers(shared, slot)
                     && search.may_evict_from(shared, slot.space)
             };
