@@ -20,7 +20,7 @@
 //!
 //! This module handles rows as JSON. `form` converts them to and from their stored encoding.
 //!
-//! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` →
+//! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` → `disk` →
 //! `store` → `stores` → `state` → `first_use` → `folder` → `keys` → `removals` →
 //! `row_record` → `local` → `index_rebuild` → `cleaner` → `behind` → `requests`.
 
@@ -28,6 +28,7 @@ pub(crate) mod behind;
 mod budget;
 mod cleaner;
 mod deferred_ledger;
+mod disk;
 mod first_use;
 mod folder;
 mod form;
@@ -41,6 +42,7 @@ mod row_record;
 mod setbacks;
 mod state;
 mod store;
+mod store_stats;
 mod stores;
 mod unsynced;
 mod write_health;
@@ -52,6 +54,7 @@ pub(crate) use self::{
     form::RowCodec,
     own_operations::OwnOperations,
     state::Tiering,
-    store::{Store, StoreStats},
+    store::Store,
+    store_stats::StoreStats,
     stores::{Stores, fault_of},
 };

@@ -26,19 +26,24 @@ use ringhold_rpc::{
 use tokio::sync::Notify;
 
 use super::{
-    budget::Budget, deferred_ledger::DeferredLedger, form::RowCodec, setbacks::Setbacks, write_health::WriteHealth,
+    budget::Budget,
+    deferred_ledger::DeferredLedger,
+    disk::{Disk, DiskState},
+    form::RowCodec,
+    setbacks::Setbacks,
+    store_stats::{Counters, StoreStats},
+    write_health::WriteHealth,
 };
 
 /// The longest time for which a backend call is assumed to still take effect after its caller has given up. Also the
 /// TTL of tombstones.
 const LATE_PUT_MAX: Duration = Duration::from_secs(6);
-/// Number of latency histogram buckets. The bounds start at 64 microseconds and double; the last bucket is unbounded.
-const BUCKETS: usize = 18;
-
 #[derive(Debug)]
 pub(crate) struct Store {
     backend: Backend,
     driver: Box<dyn Driver>,
+    /// The state of a store on this node's disk. A shared store does not use it.
+    pub(super) disk: Arc<DiskState>,
     codec: Arc<RowCodec>,
     /// Timeout of a call to a shared backend, from [`Settings::answer_max`](ringhold_backends::Settings::answer_max).
     call_timeout: Duration,
@@ -77,41 +82,16 @@ struct State {
     rebuilding: BTreeSet<Backend>,
 }
 
-/// Call counters. They are only statistics, so relaxed ordering is enough.
-#[derive(Debug, Default)]
-struct Counters {
-    calls: AtomicU64,
-    failed: AtomicU64,
-    /// Calls that were skipped because the circuit breaker was open.
-    skipped: AtomicU64,
-    sum_us: AtomicU64,
-    times: [AtomicU64; BUCKETS],
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StoreStats {
-    pub(crate) calls: u64,
-    pub(crate) failed: u64,
-    pub(crate) skipped: u64,
-    pub(crate) damaged: u64,
-    pub(crate) breaker: &'static str,
-    /// The current problem, or `None` if the backend is healthy.
-    pub(crate) trouble: Option<String>,
-    /// Why writes fail although the backend responds.
-    pub(crate) write_failure: Option<String>,
-    pub(crate) sum_us: u64,
-    /// The latency histogram, as pairs of an upper bound in microseconds and a non-cumulative count. The last bound is
-    /// `u64::MAX`.
-    pub(crate) times: Vec<(u64, u64)>,
-}
-
 impl Store {
     pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, codec: Arc<RowCodec>, call_timeout: Duration) -> Self {
         let (state, stats, changes, ledger, removals) = Default::default();
         let (last_ledger, write_health, setbacks, listing, reading, removed) = Default::default();
+        let disk = Arc::<DiskState>::default();
+        let driver = if driver.is_shared() { driver } else { Box::new(Disk { driver, state: disk.clone() }) };
         Self {
             backend,
             driver,
+            disk,
             codec,
             call_timeout,
             state,
@@ -455,28 +435,13 @@ impl Store {
 
     pub(crate) fn stats(&self) -> StoreStats {
         let state = self.state.lock();
-        let Counters { calls, failed, skipped, sum_us, times } = &self.stats;
-        let bound = |at: usize| if at + 1 == BUCKETS { u64::MAX } else { 64 << at };
         StoreStats {
-            calls: calls.load(Relaxed),
-            failed: failed.load(Relaxed),
-            skipped: skipped.load(Relaxed),
             damaged: self.driver.damaged(),
             breaker: state.breaker.state(),
             trouble: state.trouble.as_ref().or(state.refusal()).cloned(),
             write_failure: self.write_health.reason().or_else(|| state.refusal().cloned()),
-            sum_us: sum_us.load(Relaxed),
-            times: times.iter().enumerate().map(|(at, count)| (bound(at), count.load(Relaxed))).collect(),
+            ..self.stats.read()
         }
-    }
-}
-
-impl StoreStats {
-    /// Describes the backend's problem for the health report. Routers look for "it refuses writes: ", and show the
-    /// reason after it only to administrators.
-    pub(super) fn problem(self) -> Option<String> {
-        let outage = self.trouble.filter(|trouble| Some(trouble) != self.write_failure.as_ref());
-        outage.or_else(|| self.write_failure.map(|reason| format!("it refuses writes: {reason}")))
     }
 }
 
@@ -495,16 +460,5 @@ impl Drop for AbandonGuard<'_> {
         if let Some(store) = self.0 {
             store.expect_late_puts();
         }
-    }
-}
-
-impl Counters {
-    fn note(&self, time: Duration, is_failed: bool) {
-        let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let bucket = (us.saturating_sub(1) >> 6).checked_ilog2().map_or(0, |log| log as usize + 1).min(BUCKETS - 1);
-        self.calls.fetch_add(1, Relaxed);
-        self.failed.fetch_add(is_failed.into(), Relaxed);
-        self.sum_us.fetch_add(us, Relaxed);
-        self.times[bucket].fetch_add(1, Relaxed);
     }
 }

@@ -183,7 +183,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "warm restarts, field TTLs, the configuration history",
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
     "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing, cheaper invalidations, pipelined PUBLISH",
-    "exact hit rates with stale items, memory analytics by pattern on large nodes",
+    "exact hit rates with stale items, memory analytics by pattern on large nodes, checksums of rows, failover from sick disks",
 ];
 
 impl FeatureLevel {
@@ -249,6 +249,10 @@ impl FeatureLevel {
     pub const ZONE_SAFE_PLANS: Self = Self::V7;
     /// The leader removes a node that has been replaced and stays down, after `remove_after_s`.
     pub const AUTOMATIC_REMOVAL: Self = Self::V7;
+    /// Rows in a node's SQLite files have a checksum, and encrypted rows on its disks name their generation (rule R7).
+    pub const CHECKED_ROWS: Self = Self::V7;
+    /// A replica confirms only rows that its disk has, and nodes report their disks to the leader (rule R6).
+    pub const DISK_REPORTS: Self = Self::V7;
     /// A stale item can be read without counting an access.
     pub const STALE_PEEKS: Self = Self::V7;
     /// A survey by pattern that ends early is extrapolated to the matching records.

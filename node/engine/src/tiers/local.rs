@@ -172,38 +172,6 @@ impl Engine {
         found
     }
 
-    /// Returns the write-through records at a location that arrived without their value. The caller must get each value from
-    /// another node, write its row, and then call [`Engine::settle_valueless`].
-    pub fn valueless(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
-        if !self.shared.local.is_valueless(location) {
-            return Vec::new();
-        }
-        let (view, home) = (self.view.load(), self.home(location));
-        let shard = self.shard_of(location.hash).lock();
-        let record = |at| {
-            let (slot, (generation, since)) = (shard.slots.get(at), home?);
-            let (block, ttl_ms) = (slot.block().clone(), slot.ttl_ms(now.mono_ms));
-            let row = block.absent().filter(|_| block.is_in_tiers() && !shard.is_cleared(slot))?.stamp;
-            Some(Unwritten { location, block, ttl_ms, row, generation, since, in_tiers: true, is_dirty: false })
-        };
-        let space = view.space(location.namespace, location.backend).into_iter();
-        let found: Vec<_> =
-            space.flat_map(|info| shard.at_hash(info.number, location.hash)).filter_map(record).collect();
-        if found.is_empty() {
-            self.shared.local.set_valueless(location, false);
-        }
-        found
-    }
-
-    /// Records that the row of a record from [`Engine::valueless`] has been written.
-    pub fn settle_valueless(&self, written: &Unwritten) {
-        if let Some((shard, at)) = self.find(written.location, written.block.key_bytes())
-            && shard.slots.get(at).block().version() == written.block.version()
-        {
-            self.shared.local.set_valueless(written.location, false);
-        }
-    }
-
     /// Marks a location as unwritten again, after its row could not be written.
     pub fn postpone(&self, location: RecordLocation) {
         self.shared.local.keep_unwritten(location);

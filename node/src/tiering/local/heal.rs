@@ -11,7 +11,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Caller, Deadline};
 
-use super::{LocalKey, row_of};
+use super::{LocalKey, row_of, write::newest};
 use crate::tiering::{Tiering, form::is_corrupt};
 
 /// Maximum number of requests to a replica that cannot serve the version yet.
@@ -66,7 +66,10 @@ pub(crate) async fn fetch_from_replicas(
     Ok(found)
 }
 
-/// Writes the row of a record whose primary had no room for its value, and so sent none.
+/// Fetches the value of a record that has neither value nor row on this node, and writes its row.
+///
+/// # Errors
+/// `ValueLost` if no replica has the value.
 pub(super) async fn write_valueless(
     tiering: &Tiering,
     engine: &Engine,
@@ -75,7 +78,7 @@ pub(super) async fn write_valueless(
 ) -> Result<(), Fault> {
     let location = record.location;
     let key = LocalKey { tiering, engine, location, key: record.block.key() };
-    let value = fetch_from_replicas(&key, record.block.version(), deadline).await?.ok_or(Fault::Busy)?;
+    let value = fetch_from_replicas(&key, record.block.version(), deadline).await?.ok_or(Fault::ValueLost)?;
     let _locks = tiering.stores.lock([location.hash].into_iter()).await;
     // A row that is written after its record's removal would stay.
     if engine.settled(location, key.key).is_none_or(|current| current.version() != record.block.version()) {
@@ -83,7 +86,16 @@ pub(super) async fn write_valueless(
     }
     let whole = Unwritten { block: record.block.with_value(&value), ..record.clone() };
     let row = row_of(tiering, &whole, true).ok_or(Fault::UnknownNamespace)?;
-    match tiering.stores.require(location.backend)?.put(&[row], deadline).await.as_deref() {
+    let (store, rows) = (tiering.stores.require(location.backend)?, [row]);
+    let mut puts = store.put(&rows, deadline).await;
+    // The disk has a higher stamp. Unless an interrupted write has left an intact row, that stamp is damaged.
+    if matches!(puts.as_deref(), Ok([Put::Outdated]))
+        && matches!(store.get_encoded(&[rows[0].key.clone()], deadline).await.as_deref(), Ok([None]))
+        && store.delete(&[(rows[0].key.clone(), newest(rows[0].stamp))], deadline).await.is_ok()
+    {
+        puts = store.put(&rows, deadline).await;
+    }
+    match puts.as_deref() {
         Ok([Put::Stored]) => engine.settle_valueless(record),
         _ => return Err(Fault::Busy),
     }

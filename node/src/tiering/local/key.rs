@@ -90,6 +90,7 @@ impl LocalKey<'_> {
                 return Ok(Outcome::Hit(Item { block, ..item.clone() }));
             }
             let version = item.block.version();
+            store.disk.note_missing_row();
             if let Some(value) = fetch_from_replicas(self, version, deadline).await? {
                 let whole = self.engine.whole(self.location, &item.block, &value)?;
                 self.engine.unsettle(self.location, &whole, self.tiering.base.clock.now());

@@ -12,7 +12,7 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `replicas` → `ledger` → `leftover_rows` → `startup` →
+//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `ledger` → `leftover_rows` → `startup` →
 //! `sweep` → `token`.
 
 mod checkpoint;
@@ -22,6 +22,7 @@ mod interrupted;
 mod key;
 mod ledger;
 mod leftover_rows;
+mod repair;
 mod replicas;
 mod startup;
 mod sweep;
@@ -39,10 +40,15 @@ pub(crate) use self::{
 };
 use super::Tiering;
 
-/// Runs the background tasks that write pending rows to disk and read the values that a fill needs.
+/// Runs the background tasks that write pending rows to disk, read the values that a fill needs, and restore lost rows.
 pub(super) async fn run(tiering: &Tiering) {
     if tiering.stores.disks().next().is_some() {
         let checkpoints = tiering.stores.served().map(|(backend, _)| checkpoint::run(tiering, backend));
-        tokio::join!(write::run(tiering), fill::run(tiering), futures_util::future::join_all(checkpoints));
+        tokio::join!(
+            write::run(tiering),
+            fill::run(tiering),
+            repair::run(tiering),
+            futures_util::future::join_all(checkpoints)
+        );
     }
 }

@@ -135,8 +135,7 @@ async fn write_batch(
             // the primary, so that row can only be an orphan from an earlier membership of this node. Delete it and
             // retry.
             Put::Outdated if record.in_tiers => {
-                let newest = Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..row.stamp };
-                if store.delete(&[(row.key.clone(), newest)], deadline).await.is_ok() {
+                if store.delete(&[(row.key.clone(), newest(row.stamp))], deadline).await.is_ok() {
                     engine.postpone(record.location);
                     continue;
                 }
@@ -158,6 +157,11 @@ async fn write_batch(
     let is_complete = refusal.is_none();
     store.set_refusal(refusal.map(|error| error.to_string()));
     is_complete
+}
+
+/// Returns a stamp with which a delete removes any row.
+pub(super) fn newest(stamp: Stamp) -> Stamp {
+    Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..stamp }
 }
 
 /// A guard for records whose rows are being written. If the write is cancelled, it queues them again.

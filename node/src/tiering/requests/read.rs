@@ -86,6 +86,7 @@ impl Serving<'_> {
                 // Another replica may still have the value that this node's disk has lost.
                 let is_local = !self.store.is_shared();
                 let version = item.block.version();
+                self.store.disk.note_missing_row();
                 if is_local && let Some(text) = fetch_from_replicas(&key, version, self.deadline).await? {
                     let found = Item { block: item.block.with_value(&text), ..item.clone() };
                     self.cache_value(op, item, &found)?;

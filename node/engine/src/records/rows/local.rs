@@ -2,7 +2,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::Deref,
+    ops::{
+        Bound::{Excluded, Unbounded},
+        Deref,
+    },
     sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
@@ -25,7 +28,8 @@ pub(crate) struct Local {
     last_row: AtomicU64,
     /// The locations of records that arrived with their value and have not been written to disk yet.
     unwritten: Mutex<Backlog>,
-    /// The locations of write-through records that arrived without their value, because their primary had no room for it.
+    /// The locations of records that lack both their value and their row. Their primary had no room for the value, or the disk has
+    /// lost the row.
     valueless: Mutex<BTreeSet<RecordLocation>>,
     /// The dirty records that were invalidated before they reached the journal. Each still needs its row there while the backend has
     /// the key's older row, which a restart would otherwise restore.
@@ -108,6 +112,10 @@ impl Local {
         } else {
             valueless.remove(&location)
         };
+    }
+
+    pub(crate) fn valueless_after(&self, after: Option<RecordLocation>, max: usize) -> Vec<RecordLocation> {
+        self.valueless.lock().range((after.map_or(Unbounded, Excluded), Unbounded)).take(max).copied().collect()
     }
 
     pub(crate) fn is_valueless(&self, location: RecordLocation) -> bool {
