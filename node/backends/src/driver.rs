@@ -1,8 +1,9 @@
 //! The [`Driver`] trait, which every backend implements, and its result types.
 
-use std::{fmt, pin::Pin};
+use std::{fmt, path::Path, pin::Pin};
 
 use bytes::Bytes;
+use rustix::fs::statvfs;
 
 use super::{
     clock::TimeSource,
@@ -69,6 +70,32 @@ impl RowPage {
     pub(super) fn of(self, namespace: &str) -> ScanPage {
         let rows = self.rows.into_iter().filter(|(key, _)| *key.namespace == *namespace);
         ScanPage { rows: rows.map(|(key, stamp)| (key.key, stamp)).collect(), next: self.next }
+    }
+}
+
+/// The room for new rows on a node's own disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DiskSpace {
+    /// The free bytes of the file system.
+    pub free_bytes: u64,
+    /// The bytes that deleted rows have left within the store's own files.
+    pub reusable_bytes: u64,
+}
+
+impl DiskSpace {
+    /// Describes a store without reusable bytes.
+    pub const fn with_free_bytes(free_bytes: u64) -> Self {
+        Self { free_bytes, reusable_bytes: 0 }
+    }
+
+    /// Asks the file system of a folder. Blocking.
+    pub(super) fn of(folder: &Path) -> Option<Self> {
+        // Some network and FUSE file systems report no size.
+        statvfs(folder)
+            .ok()
+            .filter(|disk| disk.f_blocks > 0)
+            .map(|disk| Self::with_free_bytes(disk.f_bavail.saturating_mul(disk.f_frsize)))
     }
 }
 
@@ -150,6 +177,11 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// Checks that the backend admits writes, without storing anything. A backend that is full may still pass.
     fn check_writes(&self) -> CallFuture<'_, ()> {
         Box::pin(async { Ok(()) })
+    }
+
+    /// Measures the room on the node's own disk. Returns `None` if it is unknown, as for a shared backend.
+    fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Follows the backend's announcements, such as that of a failover, until the future is dropped.

@@ -50,7 +50,7 @@ use self::{
 use super::{
     clock::TimeSource,
     disk_threads::DiskThreads,
-    driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
+    driver::{CallFuture, DeleteIf, DiskSpace, Driver, Put, RowPage, ScanPage},
     error::Error,
     file::make_folder,
     row::{Row, RowKey, Stamp},
@@ -268,6 +268,18 @@ impl Driver for Database {
                 self.connections.run(Access::Read, || Statement::empty_writes(self.connections.dialect)).await?;
             }
             Ok(())
+        })
+    }
+
+    fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
+        Box::pin(async move {
+            let Some(file) = self.file.clone() else { return Ok(None) };
+            let space = self.file_check.clone().run(move || DiskSpace::of(file.parent()?)).await?;
+            let Some(space) = space else { return Ok(None) };
+            let query = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
+            let rows = self.connections.run(Access::Read, || Statement::new(Dialect::Sqlite, query)).await?;
+            let reusable_bytes = rows.first().map_or(Ok(0), |row| column::<i64>(row, 0))?.unsigned_abs();
+            Ok(Some(DiskSpace { reusable_bytes, ..space }))
         })
     }
 

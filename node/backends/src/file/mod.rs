@@ -34,7 +34,7 @@ use self::contents::Contents;
 use super::{
     clock::{Clock, TimeSource},
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
-    driver::{CallFuture, DeleteIf, Driver, Put, RowPage, ScanPage},
+    driver::{CallFuture, DeleteIf, DiskSpace, Driver, Put, RowPage, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -196,6 +196,10 @@ impl Driver for Files {
             // be read.
             written.and(removed).map_err(refused)
         })
+    }
+
+    fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
+        self.run(&self.0.readers, |files| Ok(DiskSpace::of(&files.root)))
     }
 
     fn setbacks(&self) -> u64 {

@@ -1,8 +1,9 @@
 //! Wraps the driver of a store on the node's own disk, which can half work.
 //!
-//! Reading order: this file → `checksum`.
+//! Reading order: this file → `checksum` → `floor`.
 
 mod checksum;
+mod floor;
 
 use std::sync::{
     Arc,
@@ -10,7 +11,11 @@ use std::sync::{
 };
 
 use bytes::Bytes;
-use ringhold_backends::{CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource};
+use ringhold_backends::{
+    CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource, row::is_tombstone,
+};
+
+use self::floor::Floor;
 
 /// The state that a wrapped driver shares with the node's tasks. The atomics are independent of each other, and so relaxed.
 #[derive(Debug, Default)]
@@ -20,6 +25,7 @@ pub(crate) struct DiskState {
     damaged: AtomicU64,
     /// The number of signs that rows are missing, apart from those that the driver counts.
     missing: AtomicU64,
+    floor: Floor,
 }
 
 impl DiskState {
@@ -33,7 +39,7 @@ impl DiskState {
     }
 }
 
-/// A driver that never returns a damaged row (rule R7).
+/// A driver that never returns a damaged row (rule R7), and never fills its disk.
 #[derive(Debug)]
 pub(super) struct Disk {
     pub(super) driver: Box<dyn Driver>,
@@ -65,6 +71,9 @@ impl Driver for Disk {
 
     fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         Box::pin(async move {
+            // The ledger and tombstones keep outdated rows from coming back, so they may use the last room.
+            let new = rows.iter().filter(|row| !row.key.namespace.is_empty() && !is_tombstone(&row.body));
+            self.state.floor.admit(&*self.driver, new.map(|row| row.body.len())).await?;
             let summed: Option<Vec<Row>> =
                 self.state.writes_checksums.load(Relaxed).then(|| rows.iter().map(checksum::added).collect());
             self.driver.put(summed.as_deref().unwrap_or(rows)).await
@@ -96,7 +105,10 @@ impl Driver for Disk {
     }
 
     fn check(&self) -> CallFuture<'_, ()> {
-        self.driver.check()
+        Box::pin(async move {
+            self.driver.check().await?;
+            self.state.floor.admit(&*self.driver, [0].into_iter()).await
+        })
     }
 
     fn check_writes(&self) -> CallFuture<'_, ()> {
