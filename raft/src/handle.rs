@@ -175,6 +175,18 @@ impl Handle {
         self.shared.restore_check.get_or_init(|| Box::new(check));
     }
 
+    /// Reports whether a store on this node's disk takes no writes. The leader may then take the node's lease (rule R6).
+    #[doc(hidden)]
+    pub fn set_disk_sick(&self, is_sick: bool) {
+        self.shared.disks.own.lock().is_sick = is_sick;
+    }
+
+    /// Reports for how many further ranges this node's disk has room. `None` means that it is no limit.
+    #[doc(hidden)]
+    pub fn set_disk_room(&self, further_ranges: Option<u32>) {
+        self.shared.disks.own.lock().further_ranges = further_ranges;
+    }
+
     /// Returns the error of the check from [`Self::protect_rows`], if it has ended the node.
     pub fn restore_failure(&self) -> Option<String> {
         self.shared.restore_failure.get().cloned()

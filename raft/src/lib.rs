@@ -31,6 +31,7 @@ mod clock_check;
 mod closing;
 mod config;
 mod diagnosis;
+mod disk_reports;
 mod election;
 mod error;
 mod folder;

@@ -16,7 +16,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     announce,
     bootstrap::{ConsentCall, sorted},
-    borrow, clock_check, election,
+    borrow, clock_check, disk_reports, election,
     error::{BuildError, RunError},
     folder::Folder,
     handle::Handle,
@@ -127,6 +127,7 @@ impl Node {
         tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
         tasks.spawn(borrow::run(Arc::clone(&shared)));
         tasks.spawn(clock_check::run(Arc::clone(&shared)));
+        tasks.spawn(disk_reports::run(Arc::clone(&shared)));
         tasks.spawn(probing::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));
         tasks.spawn(election::tenure::run(Arc::clone(&shared)));

@@ -81,8 +81,8 @@ impl Service for Control {
             Method::PrepareHandover if is_addressed_to(call.hello, &self.shared.me()) => {
                 later(&body, async move |request| prepare_handover(&shared, request).await)
             }
-            Method::LogRewound | Method::CheckTokens | Method::Presence | Method::SystemTime => {
-                self.about_start(call.method, call.hello, &body)
+            Method::LogRewound | Method::CheckTokens | Method::Presence | Method::SystemTime | Method::ReportDisk => {
+                self.about_member(call.method, call.hello, &body)
             }
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
             Method::Probe => self.probe(call.hello.from, &body),
@@ -181,8 +181,8 @@ impl Control {
         later(body, async move |router| Ok(probing::respond(&shared, from, router)))
     }
 
-    /// Handles the calls between a starting node and the other members.
-    fn about_start(&self, method: Method, hello: &Hello, body: &[u8]) -> Handled {
+    /// Handles the calls that concern a member's start or its disk.
+    fn about_member(&self, method: Method, hello: &Hello, body: &[u8]) -> Handled {
         let shared = Arc::clone(&self.shared);
         let Some(caller) = hello.from.filter(|_| is_addressed_to(hello, &shared.me())) else {
             return Handled::Failed(Fault::WrongPeer);
@@ -194,6 +194,10 @@ impl Control {
             }),
             Method::SystemTime => Handled::later(async { encode(&system_time_ms()) }),
             Method::Presence => later(body, async move |request| stored_rows::presence(&shared, caller, request)),
+            Method::ReportDisk => later(body, async move |report| {
+                shared.disks.record(caller, report);
+                Ok(())
+            }),
             Method::CheckTokens => later(body, async move |starts| {
                 Ok(shared.view.subscribe_own().borrow().is_outdated_folder(caller, &starts))
             }),

@@ -27,6 +27,7 @@ use crate::{
     bootstrap::ConsentCall,
     closing::Closings,
     diagnosis::Diagnosis,
+    disk_reports::DiskReports,
     election::Election,
     folder_check::FolderCheck,
     handle::ProposeError,
@@ -149,6 +150,8 @@ pub(crate) struct Shared {
     /// The Unix time at which this node was told to stop. Its handover may begin later.
     pub(crate) stop_signal_ms: OnceLock<u64>,
     pub(crate) returns: Returns,
+    /// The state of this node's disk, which the data plane sets, and of the others' while this node is the leader.
+    pub(crate) disks: DiskReports,
     pub(crate) probes: Probes,
     pub(crate) routers: Mutex<RouterBoard>,
     pub(crate) agreed_time: Arc<AgreedTime>,
@@ -203,6 +206,7 @@ impl Shared {
             start_obstacle: Mutex::default(),
             stop_signal_ms: OnceLock::new(),
             returns: Returns::default(),
+            disks: DiskReports::default(),
             probes: Probes::default(),
             routers: Mutex::default(),
             agreed_time: Arc::default(),

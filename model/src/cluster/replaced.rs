@@ -6,6 +6,11 @@ use super::state::{ClusterState, NodeState, RangeRecord};
 use crate::ids::NodeId;
 
 impl ClusterState {
+    /// Returns whether some range has fewer in-sync replicas than the replication factor.
+    pub fn lacks_replicas(&self) -> bool {
+        self.ranges.iter().any(|record| record.in_sync.len() < usize::from(self.settings.replication_factor))
+    }
+
     /// Returns those of the `down` nodes that hold no range, if the cluster is whole without them: all ranges are fully
     /// replicated, all `voters` are up, and no zone has vanished.
     #[doc(hidden)]

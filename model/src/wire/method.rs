@@ -168,6 +168,8 @@ methods! {
     /// Returns the Unix time in milliseconds at which the node was told to stop, as an `Option<u64>`. Needs feature level
     /// 7 (control channel).
     StopSignal = 26,
+    /// Tells the leader about the caller's disk, and returns nothing. Needs feature level 7 (control channel).
+    ReportDisk = 27,
     /// Raises one fence for several removals by tag or pattern. Needs feature level 6 (data channel).
     SharedFence = 66,
     /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
@@ -230,6 +232,7 @@ impl Method {
             | Self::Presence
             | Self::CheckTokens
             | Self::StopSignal
+            | Self::ReportDisk
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate

@@ -200,6 +200,11 @@ pub trait Driver: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns a count that rises while a long call is storing its rows, if the driver stores them one by one.
+    fn progress(&self) -> u64 {
+        0
+    }
+
     /// Returns the number of rows that were found damaged and quarantined.
     fn damaged(&self) -> u64 {
         0

@@ -14,6 +14,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// How long a refusal is reported even if other writes succeed, as they do if only one of several servers is full.
 const REFUSAL_HOLD: Duration = Duration::from_secs(4);
+/// The folder of the probe row, which no namespace can have.
+pub(super) const PROBE_FOLDER: &str = "@health";
 /// Maximum size of the probe row, and its TTL in case it cannot be deleted.
 const PROBE_BYTES_MAX: usize = 64 << 10;
 const PROBE_TTL: Duration = Duration::from_secs(6);
@@ -74,7 +76,7 @@ impl WriteHealth {
 
 impl State {
     fn failed(&mut self, row: &Row, error: &Error) {
-        let probe_bytes = Some(row.body.len().min(PROBE_BYTES_MAX));
+        let probe_bytes = Some(row.body.len());
         match error {
             Error::Refused(reason) => {
                 *self = Self { reason: Some(reason.clone()), probe_bytes, refused_at: Some(Instant::now()) };
@@ -87,12 +89,13 @@ impl State {
 }
 
 /// Stores a row of about `bytes` bytes outside all namespaces, and deletes it again.
-async fn probe(driver: &dyn Driver, bytes: usize) -> Result<(), Error> {
-    let key = RowKey { namespace: "@health".into(), key: "probe".into() };
+pub(super) async fn probe(driver: &dyn Driver, bytes: usize) -> Result<(), Error> {
+    let key = RowKey { namespace: PROBE_FOLDER.into(), key: "probe".into() };
     let stamp = Stamp { cluster: ClusterId(0), number: Version { epoch: Epoch(0), seq: 0 } };
     let mut row = Row::tombstone(key.clone(), stamp, PROBE_TTL);
     // The padding must not be compressible, or it would need no room.
-    let padding = (row.body.len()..bytes).step_by(8).flat_map(|at| xxh3_64(&at.to_le_bytes()).to_le_bytes());
+    let padding =
+        (row.body.len()..bytes.min(PROBE_BYTES_MAX)).step_by(8).flat_map(|at| xxh3_64(&at.to_le_bytes()).to_le_bytes());
     row.body = row.body.iter().copied().chain(padding).collect();
     if let Some(Put::Refused(error)) = driver.put(&[row]).await?.pop() {
         return Err(error);

@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 
 use super::facts::{Facts, absence_timeout_ms};
-use crate::{leasing::now_ms, shared::Shared};
+use crate::{disk_reports::DiskReport, leasing::now_ms, shared::Shared};
 
 /// A node that responds but gets no lease counts as lost after this many times `reset_after_s`.
 const PATIENCE_FACTOR: u64 = 10;
@@ -36,6 +36,8 @@ pub(crate) struct Contact {
     pub(crate) new_to_routers: BTreeSet<NodeId>,
     /// The voters in the effective Raft membership.
     pub(crate) voters: Vec<NodeId>,
+    /// The nodes' recent reports about their disks.
+    pub(crate) disks: BTreeMap<NodeId, DiskReport>,
 }
 
 impl Contact {
@@ -46,6 +48,7 @@ impl Contact {
             silences: shared.probes.silences(),
             asking: shared.asking_nodes(),
             new_to_routers: shared.routers.lock().awaited(state, shared.me().node, now_ms()),
+            disks: shared.disks.current(),
             voters: shared.published_status().status.voters.clone(),
         }
     }

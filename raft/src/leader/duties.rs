@@ -9,7 +9,7 @@ use ringhold_model::{
 
 use super::{
     bursts::Bursts, contact::Contact, countdowns::Countdowns, evacuation, facts::Facts, flapping::Flapping, loss,
-    plan::Planner, primaries, removals::Removals, replicas, silences::Silences,
+    plan::Planner, primaries, removals::Removals, replicas, sick_disks::SickDisks, silences::Silences,
 };
 use crate::lease::LeaseBook;
 
@@ -35,6 +35,7 @@ pub struct Duties {
     bursts: Bursts,
     countdowns: Countdowns,
     flapping: Flapping,
+    sick_disks: SickDisks,
     pub(super) planner: Planner,
     removals: Removals,
 }
@@ -58,15 +59,23 @@ impl Duties {
         self.flapping.kept_away(facts)
     }
 
+    /// Returns the node that must give up its lease, because its disk is sick.
+    pub(crate) fn set_aside(&self) -> Option<NodeId> {
+        self.sick_disks.set_aside()
+    }
+
     /// Returns the warnings about nodes that the leader treats specially.
     pub(super) fn warnings(&self, facts: &Facts<'_>, contact: &Contact) -> Vec<String> {
-        [contact.warnings(facts), self.flapping.warnings()].concat()
+        [contact.warnings(facts), self.flapping.warnings(), self.sick_disks.warnings(facts.now_ms)].concat()
     }
 
     /// Like [`Self::due`], with the leader's other contacts with the nodes.
     pub(crate) fn due_with(&mut self, facts: &Facts<'_>, contact: &Contact) -> Vec<Command> {
         self.flapping.observe(facts, &contact.asking);
-        let flapping = self.flapping.without_fills();
+        self.sick_disks.observe(facts, contact);
+        self.planner.outage.set_aside = self.sick_disks.set_aside();
+        let sick = self.sick_disks.nodes();
+        let unsteady = &self.flapping.without_fills() | &sick;
         let (mut commands, resets) = (loss::downs(facts), loss::resets(facts, contact));
         commands.extend(loss::late_members(facts, contact));
         commands.extend(batches(&resets, |restarts| Command::Reset { restarts }));
@@ -78,9 +87,9 @@ impl Duties {
             // Moves towards a new plan are not proposed together with it, but at a later check, once it is applied.
             Some(plan) => commands.push(plan),
             None => {
-                commands.extend(batches(&replicas::additions(facts, &flapping), |moves| Command::AddPending { moves }));
+                commands.extend(batches(&replicas::additions(facts, &unsteady), |moves| Command::AddPending { moves }));
                 let mut wanted = primaries::balancing_handovers(facts);
-                let not_yet = &self.flapping.nodes() | &contact.new_to_routers;
+                let not_yet = &(&self.flapping.nodes() | &sick) | &contact.new_to_routers;
                 wanted.retain(|step| !not_yet.contains(&step.to));
                 let balancing_handovers: Vec<Move> = self.bursts.admit(wanted, facts.now_ms);
                 commands.extend(batches(&balancing_handovers, |moves| Command::Handover { moves }));

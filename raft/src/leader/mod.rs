@@ -46,6 +46,7 @@ mod primaries;
 mod removals;
 mod replicas;
 mod room;
+mod sick_disks;
 mod silences;
 #[cfg(test)]
 mod tests;

@@ -22,8 +22,8 @@ pub(super) const PENDING_MAX: usize = 128;
 /// the fewest live replicas come first. While moves are paused, only lost replicas are restored.
 ///
 /// A range is skipped while one of its members is away, because its primary would have to exclude that member to fill a
-/// replica (rule L9). A `flapping` node gets only the ranges that have too few steady replicas for a write.
-pub(super) fn additions(facts: &Facts<'_>, flapping: &BTreeSet<NodeId>) -> Vec<Move> {
+/// replica (rule L9). An `unsteady` node, which flaps or has a sick disk, gets only the ranges that have too few steady replicas for a write.
+pub(super) fn additions(facts: &Facts<'_>, unsteady: &BTreeSet<NodeId>) -> Vec<Move> {
     let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
     for member in facts.state.ranges.iter().filter_map(|record| record.pending) {
         *pending.entry(member.node).or_default() += 1;
@@ -50,8 +50,8 @@ pub(super) fn additions(facts: &Facts<'_>, flapping: &BTreeSet<NodeId>) -> Vec<M
             continue;
         }
         let has_capacity = |id: &NodeId| pending.get(id).is_none_or(|count| *count < PENDING_PER_NODE_MAX);
-        let is_short = !facts.can_do_without(assignment.record, flapping);
-        if let Some(to) = missing(facts, &assignment).filter(|id| is_short || !flapping.contains(id)).find(has_capacity)
+        let is_short = !facts.can_do_without(assignment.record, unsteady);
+        if let Some(to) = missing(facts, &assignment).filter(|id| is_short || !unsteady.contains(id)).find(has_capacity)
         {
             *pending.entry(to).or_default() += 1;
             total += 1;

@@ -1,4 +1,4 @@
-//! Estimates how many ranges each node can hold without evicting, from the statistics of the nodes.
+//! Estimates how many ranges each node can hold without evicting or filling its disk, from the statistics of the nodes.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,13 @@ pub(super) async fn measure(shared: &Shared, state: &ClusterState, nodes: &[Node
         calls.spawn(async move { caller.call_typed::<_, StatsReply>(Method::Stats, &request, deadline).await });
     }
     let reports: Vec<NodeStats> = calls.join_all().await.into_iter().flatten().map(|reply| reply.stats).collect();
-    capacities(state, &reports)
+    let (mut capacities, held) = (capacities(state, &reports), held_ranges(state));
+    for (node, report) in shared.disks.current() {
+        if let Some((capacity, further)) = capacities.get_mut(&node).zip(report.further_ranges) {
+            *capacity = (*capacity).min(held.get(&node).copied().unwrap_or(0) + further as usize);
+        }
+    }
+    capacities
 }
 
 /// Returns the number of ranges with which each node would reach the first of its limits. Keys spread evenly, so every

@@ -95,7 +95,7 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     shared.diagnosis.record_leader_warnings(warnings);
     work.duties = duties;
     let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
-    shared.keep_away(&work.duties.kept_away(&facts));
+    shared.keep_away(&work.duties.kept_away(&facts), work.duties.set_aside());
     let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
     // Propose a rise of the feature level before the other commands. Once routers see the first plan, they assume that
     // a new cluster has reached its feature level.

@@ -2,6 +2,8 @@
 //!
 //! A range is *safe* if it spans two living zones and has `min_in_sync` replicas. While a zone is lost, a safe range gets
 //! further replicas only on nodes that have room for them. The others are omitted from the plan, so nothing waits for them.
+//!
+//! The same holds while a node with a sick disk is left out, which may be for a short time. One zone is then enough to be safe.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +30,8 @@ pub(super) struct ZoneOutage {
     measured: Option<(u64, Vec<NodeId>)>,
     /// Whether no plan has been computed since the last measurement.
     has_news: bool,
+    /// The node that is set aside because of its disk.
+    pub(super) set_aside: Option<NodeId>,
 }
 
 impl ZoneOutage {
@@ -37,7 +41,8 @@ impl ZoneOutage {
         let is_known = |(at_ms, nodes): &(u64, Vec<NodeId>)| {
             facts.now_ms < at_ms + MEASURE_EVERY_MS && *nodes == facts.eligible_nodes()
         };
-        (self.is_recent(facts) || omits_replicas(facts.state) || !down_zones(facts, &plan.absent).is_empty())
+        let is_zone_down = || minds_zones(facts.state) && !down_zones(facts, &plan.absent).is_empty();
+        (self.set_aside.is_some() || self.is_recent(facts) || omits_replicas(facts.state) || is_zone_down())
             && !self.measured.as_ref().is_some_and(is_known)
     }
 
@@ -54,7 +59,8 @@ impl ZoneOutage {
             return false;
         }
         let down = down_zones(facts, absent);
-        let is_lost = absent.iter().any(|id| down.contains(zone(facts.state, *id)));
+        let is_in_lost_zone = |id: &NodeId| minds_zones(facts.state) && down.contains(zone(facts.state, *id));
+        let is_lost = absent.iter().any(|id| self.set_aside == Some(*id) || is_in_lost_zone(id));
         // A new leader does not know when the zone began to return.
         if is_lost || (self.lost_ms.is_none() && omits_replicas(facts.state)) {
             self.lost_ms = Some(facts.now_ms);
@@ -74,9 +80,12 @@ impl ZoneOutage {
         let mut free = self.capacities.clone();
         free.iter_mut().for_each(|(id, free)| *free = free.saturating_sub(held.get(id).copied().unwrap_or(0)));
         let mut take_room = |id: &NodeId| free.get_mut(id).filter(|free| **free > 0).map(|free| *free -= 1).is_some();
+        let is_for_disk = !minds_zones(state) || (self.set_aside.is_some() && absent.len() == 1);
+        let zones_min = if is_for_disk { 1 } else { 2 };
         let is_safe = |nodes: &[NodeId]| {
             let living = || nodes.iter().map(|id| zone(state, *id)).filter(|zone| !down.contains(zone));
-            living().collect::<BTreeSet<_>>().len() > 1 && living().count() >= usize::from(state.settings.min_in_sync)
+            living().collect::<BTreeSet<_>>().len() >= zones_min
+                && living().count() >= usize::from(state.settings.min_in_sync)
         };
         // The replicas that make a range safe are added even by evicting, so they take their room first.
         let mut allowed = holders(facts, absent);
@@ -114,9 +123,13 @@ pub(super) fn omits_replicas(state: &ClusterState) -> bool {
     })
 }
 
-/// With two replicas, a range that spans two zones needs no further one.
 fn applies(state: &ClusterState) -> bool {
-    state.level >= FeatureLevel::ZONE_SAFE_PLANS && state.settings.replication_factor > 2
+    state.level >= FeatureLevel::ZONE_SAFE_PLANS
+}
+
+/// With two replicas, a range that spans two zones needs no further one.
+fn minds_zones(state: &ClusterState) -> bool {
+    state.settings.replication_factor > 2
 }
 
 /// Returns the zones in which every node that takes ranges is left out, stopping or down.

@@ -31,6 +31,8 @@ pub(super) struct Account {
     pub(super) is_kept_away: bool,
     /// The time of the last request that was refused for that reason. The node has not been down before it.
     pub(super) kept_away_ms: u64,
+    /// Whether the node must give up its lease, because its disk is sick. Unlike one that is kept away, it counts as down.
+    pub(super) is_set_aside: bool,
     /// Whether the node has requested a lease from this leader.
     pub(super) has_asked: bool,
     /// The number of leases that the node has reported as given up (rule L10).
@@ -51,6 +53,7 @@ impl Account {
             refused_until_ms: 0,
             is_kept_away: false,
             kept_away_ms: 0,
+            is_set_aside: false,
             has_asked: false,
             given_up: 0,
         }

@@ -186,6 +186,9 @@ impl LeaseBook {
             account.is_stopping = request.is_stopping;
             account.unreachable = request.unreachable.iter().copied().collect();
             account.reported_ms = now_ms;
+            if account.is_set_aside {
+                return Err(LeaseRefusal::Leaving);
+            }
             if account.is_kept_away && !account.holds(now_ms) {
                 account.kept_away_ms = now_ms;
                 return Err(LeaseRefusal::Leaving);
@@ -258,6 +261,11 @@ impl LeaseBook {
 
     pub(crate) fn keep_away(&mut self, nodes: &BTreeSet<NodeId>) {
         self.accounts.iter_mut().for_each(|(id, account)| account.is_kept_away = nodes.contains(id));
+    }
+
+    /// Refuses all renewals of the node with a sick disk, until another call names a different one or none.
+    pub(crate) fn set_aside(&mut self, sick: Option<NodeId>) {
+        self.accounts.iter_mut().for_each(|(id, account)| account.is_set_aside = sick == Some(*id));
     }
 
     pub(crate) fn asking(&self, now_ms: u64) -> impl Iterator<Item = NodeId> {

@@ -187,8 +187,11 @@ impl Shared {
     }
 
     /// Refuses new leases to exactly these flapping nodes.
-    pub(crate) fn keep_away(&self, nodes: &BTreeSet<NodeId>) {
-        self.leasing.leadership.lock().iter_mut().for_each(|leadership| leadership.book.keep_away(nodes));
+    pub(crate) fn keep_away(&self, nodes: &BTreeSet<NodeId>, sick: Option<NodeId>) {
+        for leadership in self.leasing.leadership.lock().iter_mut() {
+            leadership.book.keep_away(nodes);
+            leadership.book.set_aside(sick);
+        }
     }
 
     /// Returns the nodes that have asked for a lease within the last lease duration.

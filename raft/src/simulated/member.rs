@@ -18,7 +18,7 @@ use super::disk::Disk;
 use crate::{
     announce, borrow, clock_check,
     config::raft_config,
-    election,
+    disk_reports, election,
     error::RunError,
     idle,
     launch::launch,
@@ -64,6 +64,7 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
     tasks.spawn(status::run(Arc::clone(&shared)));
     tasks.spawn(idle::run(Arc::clone(&shared)));
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
+    tasks.spawn(disk_reports::run(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
     tasks.spawn(clock_check::run(Arc::clone(&shared)));
     tasks.spawn(probing::run(Arc::clone(&shared)));
@@ -119,7 +120,7 @@ async fn do_duties(shared: Arc<Shared>) {
         let (_, duties) = tenure.insert(known.unwrap_or_else(|| (lead, Duties::default())));
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
         let due = duties.due_with(&facts, &leader::Contact::of(&shared, &state));
-        shared.keep_away(&duties.kept_away(&facts));
+        shared.keep_away(&duties.kept_away(&facts), duties.set_aside());
         let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         // Like the real leader, raise the feature level before the first plan opens the cluster to clients.

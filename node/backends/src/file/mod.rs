@@ -65,6 +65,8 @@ struct Inner {
     /// A counter that makes the names of temporary and quarantined files unique.
     next: AtomicU64,
     damaged: AtomicU64,
+    /// The number of rows that have been written.
+    written: AtomicU64,
     /// How often the folder was found emptied.
     losses: AtomicU64,
     /// For each subfolder, whether its entry in the root is known to be durable. Relaxed ordering is enough, because a
@@ -106,7 +108,7 @@ impl Files {
         let (locks, folders) =
             (std::array::from_fn(|_| Mutex::default()), std::array::from_fn(|_| AtomicBool::default()));
         let contents = std::array::from_fn(|_| Mutex::default());
-        let (next, damaged, losses) = Default::default();
+        let (next, damaged, written, losses) = Default::default();
         let (folder_lock, [writers, readers]) = (Mutex::new(lock.ok()), [FILE_THREADS_MAX; 2].map(DiskThreads::new));
         Ok(Self(Arc::new(Inner {
             root,
@@ -115,6 +117,7 @@ impl Files {
             locks,
             next,
             damaged,
+            written,
             losses,
             folders,
             contents,
@@ -155,7 +158,8 @@ impl Driver for Files {
     fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         let rows = rows.to_vec();
         self.run(&self.0.writers, move |files| {
-            Ok(rows.iter().map(|row| files.put(row).unwrap_or_else(Put::Refused)).collect())
+            let puts = rows.iter().map(|row| files.put(row).unwrap_or_else(Put::Refused));
+            Ok(puts.inspect(|put| _ = files.written.fetch_add((*put == Put::Stored).into(), Relaxed)).collect())
         })
     }
 
@@ -204,6 +208,10 @@ impl Driver for Files {
 
     fn setbacks(&self) -> u64 {
         self.0.losses.load(Relaxed)
+    }
+
+    fn progress(&self) -> u64 {
+        self.0.written.load(Relaxed)
     }
 
     fn damaged(&self) -> u64 {

@@ -10,6 +10,8 @@ use tokio::time::Instant;
 const FLOOR_BYTES: u64 = 8 << 20;
 /// Down to this many free bytes, rows may still take the place of deleted ones. SQLite's log needs the rest.
 const REUSE_FLOOR_BYTES: u64 = 1 << 20;
+/// The least room that a row takes.
+pub(super) const BLOCK_BYTES: usize = 4_096;
 /// The age at which a measurement is repeated, because other programs use the disk too.
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
@@ -24,7 +26,7 @@ impl Floor {
     /// `Refused` if they do not fit.
     pub(super) async fn admit(&self, driver: &dyn Driver, sizes: impl Iterator<Item = usize>) -> Result<(), Error> {
         // A row is written to a log or a temporary file first, in whole blocks.
-        let needed: u64 = sizes.map(|bytes| (2 * bytes as u64).max(4_096)).sum();
+        let needed: u64 = sizes.map(|bytes| (2 * bytes).max(BLOCK_BYTES) as u64).sum();
         if needed == 0 || self.take(needed) {
             return Ok(());
         }

@@ -1,13 +1,17 @@
 //! Wraps the driver of a store on the node's own disk, which can half work.
 //!
-//! Reading order: this file → `checksum` → `floor`.
+//! Reading order: this file → `checksum` → `floor` → `stall`.
 
 mod checksum;
 mod floor;
+mod stall;
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -15,7 +19,11 @@ use ringhold_backends::{
     CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource, row::is_tombstone,
 };
 
-use self::floor::Floor;
+use self::{
+    floor::Floor,
+    stall::{Outcome, Stall},
+};
+use super::write_health::PROBE_FOLDER;
 
 /// The state that a wrapped driver shares with the node's tasks. The atomics are independent of each other, and so relaxed.
 #[derive(Debug, Default)]
@@ -26,6 +34,7 @@ pub(crate) struct DiskState {
     /// The number of signs that rows are missing, apart from those that the driver counts.
     missing: AtomicU64,
     floor: Floor,
+    stall: Stall,
 }
 
 impl DiskState {
@@ -34,12 +43,23 @@ impl DiskState {
         self.missing.fetch_add(1, Relaxed);
     }
 
+    /// Returns for how long the disk has taken none of the writes that it was given, and the size of a row to test it with.
+    pub(super) fn stall(&self, driver: &dyn Driver) -> Option<(Duration, usize)> {
+        self.stall.note_progress(driver.progress());
+        self.stall.current()
+    }
+
+    /// Returns the bytes that new rows may still take, if that is known.
+    pub(super) fn room(&self) -> Option<u64> {
+        self.floor.room()
+    }
+
     pub(super) fn missing_rows(&self) -> u64 {
         self.missing.load(Relaxed)
     }
 }
 
-/// A driver that never returns a damaged row (rule R7), and never fills its disk.
+/// A driver that never returns a damaged row (rule R7), never fills its disk, and notices when the disk stalls.
 #[derive(Debug)]
 pub(super) struct Disk {
     pub(super) driver: Box<dyn Driver>,
@@ -56,6 +76,41 @@ impl Disk {
         }
         checked
     }
+
+    /// Returns the size of a row. A test row is small, but needs as much room as the write that has failed.
+    fn size_of(&self, row: &Row) -> usize {
+        let failed = is_probe(&row.key).then(|| self.state.stall.current()).flatten();
+        row.body.len().max(failed.map_or(0, |(_, bytes)| bytes))
+    }
+
+    /// Returns whether a row's write or deletion tells the disk's health. Every node writes a ledger and test rows, even to a store
+    /// that it does not use, so they begin no stall.
+    fn is_watched(&self, key: &RowKey) -> bool {
+        !is_ledger(key) && (!is_probe(key) || self.state.stall.current().is_some())
+    }
+
+    async fn put_rows(&self, rows: &[Row]) -> Result<Vec<Put>, Error> {
+        // The ledger and tombstones keep outdated rows from coming back, so they may use the last room.
+        let new = rows.iter().filter(|row| !is_ledger(&row.key) && !is_tombstone(&row.body));
+        self.state.floor.admit(&*self.driver, new.map(|row| self.size_of(row))).await?;
+        let summed: Option<Vec<Row>> =
+            self.state.writes_checksums.load(Relaxed).then(|| rows.iter().map(checksum::added).collect());
+        self.driver.put(summed.as_deref().unwrap_or(rows)).await
+    }
+
+    async fn watch_delete(
+        &self,
+        rows: &[(RowKey, Stamp)],
+        delete: CallFuture<'_, Vec<Result<bool, Error>>>,
+    ) -> Result<Vec<Result<bool, Error>>, Error> {
+        if !rows.iter().any(|(key, _)| self.is_watched(key)) {
+            return delete.await;
+        }
+        let attempt = self.state.stall.begin(0);
+        let deleted = delete.await?;
+        attempt.end(if deleted.iter().any(Result::is_ok) { Outcome::Responded } else { Outcome::Failed });
+        Ok(deleted)
+    }
 }
 
 impl Driver for Disk {
@@ -71,21 +126,22 @@ impl Driver for Disk {
 
     fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         Box::pin(async move {
-            // The ledger and tombstones keep outdated rows from coming back, so they may use the last room.
-            let new = rows.iter().filter(|row| !row.key.namespace.is_empty() && !is_tombstone(&row.body));
-            self.state.floor.admit(&*self.driver, new.map(|row| row.body.len())).await?;
-            let summed: Option<Vec<Row>> =
-                self.state.writes_checksums.load(Relaxed).then(|| rows.iter().map(checksum::added).collect());
-            self.driver.put(summed.as_deref().unwrap_or(rows)).await
+            let sizes = rows.iter().filter(|row| self.is_watched(&row.key)).map(|row| self.size_of(row));
+            let attempt = sizes
+                .reduce(|sum, size| sum + size.max(floor::BLOCK_BYTES / 2))
+                .map(|bytes| self.state.stall.begin(bytes));
+            let puts = self.put_rows(rows).await?;
+            attempt.into_iter().for_each(|attempt| attempt.end(outcome_of(&puts, rows)));
+            Ok(puts)
         })
     }
 
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        self.driver.delete(rows)
+        Box::pin(self.watch_delete(rows, self.driver.delete(rows)))
     }
 
     fn delete_unchanged<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
-        self.driver.delete_unchanged(rows)
+        Box::pin(self.watch_delete(rows, self.driver.delete_unchanged(rows)))
     }
 
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
@@ -119,7 +175,30 @@ impl Driver for Disk {
         self.driver.setbacks()
     }
 
+    fn progress(&self) -> u64 {
+        self.driver.progress()
+    }
+
     fn damaged(&self) -> u64 {
         self.driver.damaged() + self.state.damaged.load(Relaxed)
+    }
+}
+
+fn is_ledger(key: &RowKey) -> bool {
+    key.namespace.is_empty()
+}
+
+fn is_probe(key: &RowKey) -> bool {
+    &*key.namespace == PROBE_FOLDER
+}
+
+fn outcome_of(puts: &[Put], rows: &[Row]) -> Outcome {
+    let is_disks_fault = |put: &Put| matches!(put, Put::Refused(Error::Down(_) | Error::Silent(_) | Error::Refused(_)));
+    if puts.iter().zip(rows).any(|(put, row)| *put == Put::Stored && !is_tombstone(&row.body)) {
+        Outcome::Stored
+    } else if puts.iter().any(is_disks_fault) {
+        Outcome::Failed
+    } else {
+        Outcome::Responded
     }
 }

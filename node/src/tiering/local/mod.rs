@@ -13,7 +13,7 @@
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
 //! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `ledger` → `leftover_rows` → `startup` →
-//! `sweep` → `token`.
+//! `sweep` → `token` → `watchdog`.
 
 mod checkpoint;
 mod fill;
@@ -27,6 +27,7 @@ mod replicas;
 mod startup;
 mod sweep;
 mod token;
+mod watchdog;
 mod write;
 
 pub(super) use self::sweep::{sweep_located, sweep_rows};
@@ -48,6 +49,7 @@ pub(super) async fn run(tiering: &Tiering) {
             write::run(tiering),
             fill::run(tiering),
             repair::run(tiering),
+            watchdog::run(tiering),
             futures_util::future::join_all(checkpoints)
         );
     }

@@ -1,10 +1,10 @@
 //! Makes a write durable on the disks of all replicas before it is acknowledged, with a `Settle` call to each replica.
 //!
 //! Replication itself is acknowledged from memory, so a slow disk delays only the writes that need a disk. If a disk
-//! rejects a row, its node keeps the value in memory and removes the previous row. The disk then lacks the item, but
-//! never holds an outdated value.
+//! rejects a row, its node keeps the value in memory and does not confirm (rule R6).
 //!
-//! A replica that does not confirm is excluded from the ranges in question once its lease has ended (rule L9).
+//! A replica that does not confirm is excluded from the ranges in question once its lease has ended (rule L9). The leader ends the
+//! lease of a node whose disk is sick (`watchdog`).
 
 use std::{
     collections::BTreeSet,
@@ -17,9 +17,10 @@ use futures_util::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use ringhold_engine::{Engine, RecordLocation, Rows};
 use ringhold_model::{
-    NamespaceId, NodeId, RangeId,
+    FeatureLevel, NamespaceId, NodeId, RangeId,
     cluster::{Change, ClusterState},
     config::Backend,
+    fail_point::FailPoint,
     wire::{Channel, Fault, Method, decode, encode},
 };
 use ringhold_rpc::{CallError, Callers, CallersOptions, Deadline};
@@ -279,8 +280,8 @@ async fn write_all(tiering: &Tiering, engine: &Engine, deadline: Deadline) -> Re
 /// Writes the rows at `locations`, and returns whether the disk took all of them.
 ///
 /// # Errors
-/// `Busy` if a write-behind value is missing from the journal, or may have been acknowledged from memory. Any other value may
-/// stay in memory until the disk accepts it.
+/// `Busy` if the disk has not taken all. Until nodes report sick disks, nothing would exclude this one, so only the values count
+/// that are missing from the journal or may have been acknowledged from memory.
 async fn write_owed(
     tiering: &Tiering,
     engine: &Engine,
@@ -289,5 +290,7 @@ async fn write_owed(
 ) -> Result<bool, Fault> {
     let is_written = write(tiering, engine, locations, deadline).await;
     let is_owed = |location: &RecordLocation| engine.lacks_journal(*location) || engine.needs_previous_row(*location);
-    if !is_written && locations.iter().any(is_owed) { Err(Fault::Busy) } else { Ok(is_written) }
+    let are_all_owed =
+        tiering.base.control.state().level >= FeatureLevel::DISK_REPORTS && !FailPoint::ConfirmRefusedRows.is_set();
+    if !is_written && (are_all_owed || locations.iter().any(is_owed)) { Err(Fault::Busy) } else { Ok(is_written) }
 }

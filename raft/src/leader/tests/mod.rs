@@ -11,6 +11,7 @@ mod primaries;
 mod removals;
 mod replacement;
 mod replicas;
+mod sick_disks;
 mod silences;
 mod together;
 mod world;

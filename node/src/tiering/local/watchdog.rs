@@ -1,0 +1,78 @@
+//! Tests the stores on this node's disk when they stall, and tells the control plane how they are (rule R6).
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ringhold_engine::Engine;
+use ringhold_model::cluster::ClusterState;
+use tokio::time::{sleep, timeout};
+
+use crate::tiering::{Store, Tiering, write_health::probe};
+
+const INTERVAL: Duration = Duration::from_millis(250);
+/// After a stall of this length, test writes tell a failing disk from one that got no further writes.
+const PROBE_AFTER: Duration = Duration::from_secs(1);
+/// A disk is sick after a stall of this length. That is several times what the slowest supported disk takes for a write.
+const SICK_AFTER: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The smallest test row. It is longer than a tombstone, which even a full disk accepts.
+const PROBE_BYTES_MIN: usize = 256;
+/// The interval at which the room for further ranges is estimated, and the number of ranges whose rows are measured for that.
+const ESTIMATE_EVERY: Duration = Duration::from_secs(2);
+const SAMPLED_RANGES: usize = 4;
+/// A generous estimate of the bytes that a row takes besides its value. A file takes whole blocks.
+const ROW_BYTES: u64 = 4_096;
+
+pub(super) async fn run(tiering: &Tiering) {
+    let probes = join_all(tiering.stores.disks().map(|store| probe_stalls(tiering, store)));
+    tokio::join!(probes, report_sickness(tiering), report_room(tiering));
+}
+
+async fn probe_stalls(tiering: &Tiering, store: &Store) {
+    loop {
+        tiering.base.pace.next(INTERVAL).await;
+        if let Some((_, bytes)) = store.disk.stall(store.driver()).filter(|(duration, _)| *duration >= PROBE_AFTER) {
+            // The driver records the outcome. The circuit breaker is bypassed, because it would delay the recovery.
+            drop(timeout(PROBE_TIMEOUT, probe(store.driver(), bytes.max(PROBE_BYTES_MIN))).await);
+        }
+    }
+}
+
+async fn report_sickness(tiering: &Tiering) {
+    let mut was_sick = false;
+    loop {
+        tiering.base.pace.next(INTERVAL).await;
+        let is_stalled =
+            |store: &Store| store.disk.stall(store.driver()).is_some_and(|(duration, _)| duration >= SICK_AFTER);
+        let is_sick = tiering.stores.disks().any(is_stalled);
+        match (std::mem::replace(&mut was_sick, is_sick), is_sick) {
+            (false, true) => tracing::error!(
+                "this node's disk has taken no write for {} s; it hangs, fails or is full",
+                SICK_AFTER.as_secs()
+            ),
+            (true, false) => tracing::info!("this node's disk takes writes again"),
+            _ => continue,
+        }
+        tiering.base.control.set_disk_sick(is_sick);
+    }
+}
+
+/// Estimates how many further ranges fit on the disk, whenever the leader may be about to rebuild replicas.
+async fn report_room(tiering: &Tiering) {
+    loop {
+        sleep(ESTIMATE_EVERY).await;
+        let state = tiering.base.control.state();
+        let engine = tiering.engine().filter(|_| state.lacks_replicas());
+        tiering.base.control.set_disk_room(engine.and_then(|engine| further_ranges(tiering, engine, &state)));
+    }
+}
+
+/// Returns `None` if the disk is no limit, because the node has no rows.
+fn further_ranges(tiering: &Tiering, engine: &Engine, state: &ClusterState) -> Option<u32> {
+    let ranges = state.primaries_of(tiering.base.control.node_id()?).map(|(range, _)| range);
+    let sample: Vec<_> = ranges.take(SAMPLED_RANGES).map(|range| engine.local_records(range)).collect();
+    let bytes: u64 =
+        sample.iter().flatten().map(|(_, block)| ROW_BYTES + block.stub().map_or(0, |stub| stub.size)).sum();
+    let room = tiering.stores.disks().filter_map(|store| store.disk.room()).min()?;
+    u32::try_from(room.saturating_mul(sample.len() as u64).checked_div(bytes)?).ok()
+}
