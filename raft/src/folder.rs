@@ -7,6 +7,7 @@
 //!          start.reserve               the room that the data plane keeps for the next start
 //!          rejoin                      the cluster to join again, after an automatic removal
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
+//!                         log-sled.syncs  the number of its syncs
 //!                         snapshots/   the last two snapshots
 //!          removed-<cluster>-<node>/   the former content, after a removed node has started afresh
 //! ```

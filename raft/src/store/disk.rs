@@ -30,6 +30,8 @@ pub enum Meta {
     Purged,
     /// The vote floor: the id of the log's last entry before the log was rewound, if it ever was.
     VoteFloor,
+    /// The number of syncs so far, which shows whether the log has lost one.
+    Syncs,
 }
 
 impl Meta {
@@ -40,6 +42,7 @@ impl Meta {
             Self::Committed => "committed",
             Self::Purged => "purged",
             Self::VoteFloor => "vote-floor",
+            Self::Syncs => "syncs",
         }
     }
 }

@@ -11,10 +11,11 @@
 //!
 //! - No entry or vote is sent, acknowledged or applied before [`LogDisk::sync`] has made it durable.
 //! - A failed sync makes the store unusable for good, because the kernel may have dropped the dirty pages.
-//! - A log with a gap or a damaged record is rejected at startup. The program never repairs or wipes it.
+//! - A log with a gap, a damaged record or a lost sync is rejected at startup. The program never repairs or wipes it.
 //!
-//! Reading order: `disk` → `durability` → `sync` → `log` → `sled`, `redb`.
+//! Reading order: `disk` → `durability` → `sync` → `log` → `sled`, `redb` → `counted`.
 
+mod counted;
 mod disk;
 mod durability;
 mod error;
@@ -42,6 +43,8 @@ pub(crate) use sync::OnFatal;
 
 /// The extension of the marker file that exists next to a store's folder while the store is being created.
 const CREATING_SUFFIX: &str = "creating";
+/// The extension of the file next to a store's folder that counts its syncs.
+const SYNCS_SUFFIX: &str = "syncs";
 
 /// The storage engine of the Raft log. `docs/adr/0001-raft-log-store.md` compares the engines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -84,7 +87,7 @@ pub(crate) fn open(kind: StoreKind, folder: &Path, on_fatal: OnFatal) -> Result<
     if is_new {
         end_creation(&marker).map_err(StoreError::io(&marker))?;
     }
-    LogStore::open(disk, on_fatal)
+    LogStore::open(Arc::new(counted::Counted::open(disk, &folder.with_extension(SYNCS_SUFFIX))?), on_fatal)
 }
 
 fn exists(path: &Path) -> Result<bool, StoreError> {

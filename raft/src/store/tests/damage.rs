@@ -21,20 +21,36 @@ fn disk(kind: StoreKind, folder: &std::path::Path) -> Arc<dyn LogDisk> {
     }
 }
 
+#[test]
+fn a_log_that_has_lost_a_sync_is_refused_but_a_count_that_lags_is_not() {
+    for (kind, is_log_behind) in KINDS.into_iter().flat_map(|kind| [(kind, true), (kind, false)]) {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("log");
+        let add = |index| block_on(append(&mut opened(kind, &folder).unwrap(), [entry(index, 50)])).unwrap();
+        add(0);
+        let log = folder.join(if kind == StoreKind::Sled { "db" } else { "log.redb" });
+        let file = if is_log_behind { log } else { folder.with_extension("syncs") };
+        let earlier = std::fs::read(&file).unwrap();
+        add(1);
+        std::fs::write(&file, earlier).unwrap();
+        assert_eq!(matches!(opened(kind, &folder), Err(StoreError::Corrupt(_))), is_log_behind, "{kind:?}");
+    }
+}
+
 /// Writes ten entries, damages the log with `harm`, and reopens the store.
 fn after(kind: StoreKind, harm: impl FnOnce(&dyn LogDisk)) -> Result<LogStore, StoreError> {
     let dir = tempfile::tempdir().unwrap();
-    let mut store = opened(kind, dir.path()).unwrap();
+    let mut store = opened(kind, &dir.path().join("log")).unwrap();
     block_on(async {
         append(&mut store, (0..10).map(|index| entry(index, 50))).await.unwrap();
         store.save_vote(&Vote::new(3, 1)).await.unwrap();
     });
     drop(store);
-    let raw = disk(kind, dir.path());
+    let raw = disk(kind, &dir.path().join("log"));
     harm(&*raw);
     raw.sync().unwrap();
     drop(raw);
-    opened(kind, dir.path())
+    opened(kind, &dir.path().join("log"))
 }
 
 fn refused(result: Result<LogStore, StoreError>, why: &str) {
@@ -93,8 +109,9 @@ fn swap(disk: &dyn LogDisk, one: u64, other: u64) {
 #[test]
 fn a_first_start_that_ended_before_there_were_tables_is_made_up_for() {
     let dir = tempfile::tempdir().unwrap();
-    drop(redb::Database::create(dir.path().join("log.redb")).unwrap());
-    let mut store = opened(StoreKind::Redb, dir.path()).unwrap();
+    std::fs::create_dir(dir.path().join("log")).unwrap();
+    drop(redb::Database::create(dir.path().join("log/log.redb")).unwrap());
+    let mut store = opened(StoreKind::Redb, &dir.path().join("log")).unwrap();
     block_on(append(&mut store, [entry(0, 50)])).unwrap();
 }
 
@@ -102,18 +119,18 @@ fn a_first_start_that_ended_before_there_were_tables_is_made_up_for() {
 fn a_purge_that_a_crash_cut_short_is_finished_at_the_next_start() {
     for kind in KINDS {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = opened(kind, dir.path()).unwrap();
+        let mut store = opened(kind, &dir.path().join("log")).unwrap();
         block_on(async {
             append(&mut store, (0..10).map(|index| entry(index, 50))).await.unwrap();
             store.purge(log_id(4)).await.unwrap();
         });
         drop(store);
-        let raw = disk(kind, dir.path());
+        let raw = disk(kind, &dir.path().join("log"));
         let leftover = entry(3, 50);
         let bytes = crate::sealed::seal(3, &leftover).unwrap();
         raw.append(vec![Record { index: 3, bytes }]).unwrap();
         drop(raw);
-        let mut store = opened(kind, dir.path()).unwrap();
+        let mut store = opened(kind, &dir.path().join("log")).unwrap();
         let indexes = block_on(async { store.try_get_log_entries(..).await.unwrap() });
         assert_eq!(indexes.first().map(|entry| entry.log_id.index), Some(5));
     }
@@ -123,7 +140,7 @@ fn a_purge_that_a_crash_cut_short_is_finished_at_the_next_start() {
 fn an_entry_above_the_bound_is_refused_and_reads_are_bounded() {
     for kind in KINDS {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = opened(kind, dir.path()).unwrap();
+        let mut store = opened(kind, &dir.path().join("log")).unwrap();
         block_on(async {
             append(&mut store, (0..200).map(|index| entry(index, 60_000 * usize::from(index < 30)))).await.unwrap();
             let heavy = store.limited_get_log_entries(0, 200).await.unwrap();

@@ -57,7 +57,7 @@ fn a_membership_of_a_thousand_nodes_is_kept() {
     let membership = Membership::new(vec![[1, 2, 3].into()], nodes);
     for kind in KINDS {
         let dir = tempfile::tempdir().unwrap();
-        let mut store = opened(kind, dir.path()).unwrap();
+        let mut store = opened(kind, &dir.path().join("log")).unwrap();
         let entries =
             (1..=20).map(|at| Entry { log_id: log_id(at), payload: EntryPayload::Membership(membership.clone()) });
         block_on(append(&mut store, entries)).unwrap();

@@ -67,11 +67,11 @@ fn is_synced(kind: StoreKind, file: &str) {
     let at = |mark: String| lines.iter().position(|line| line.contains(&mark)).unwrap_or_else(|| panic!("no {mark}"));
     for index in 0..APPENDS {
         let between = &lines[at(format!("append-{index}"))..at(format!("acknowledged-{index}"))];
-        let synced = between.iter().position(|line| {
+        let synced = between.iter().rposition(|line| {
             (line.contains("fdatasync(") || line.contains("fsync(")) && line.contains(&format!("/log/{file}>"))
         });
         let written =
-            between.iter().position(|line| line.contains("pwrite64(") && line.contains(&format!("/log/{file}>")));
+            between.iter().rposition(|line| line.contains("pwrite64(") && line.contains(&format!("/log/{file}>")));
         assert!(
             written.is_some() && synced > written,
             "{kind:?}: entry {index} was acknowledged without a sync after its write: {between:#?}"
