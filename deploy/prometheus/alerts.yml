@@ -88,6 +88,17 @@ groups:
           summary: A certificate expires soon
           description: "{{ $labels.certificate }}, used by {{ $labels.instance }}. A new one is loaded without a restart."
 
+      - alert: RingholdDiskNearlyFull
+        expr: >-
+          ringhold_node_disk_free_bytes < 16 * 2^20
+          or ringhold_node_disk_free_bytes < 2^30 and ringhold_node_disk_free_bytes / ringhold_node_disk_size_bytes < 0.1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          runbook: docs/operate/runbook.md#ringholddisknearlyfull
+          summary: A node's disk is nearly full
+          description: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left, and refuses stored items below 8 MiB."
+
       - alert: RingholdMemoryNearLimit
         expr: >-
           ringhold_node_records_size_bytes

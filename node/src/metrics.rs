@@ -148,6 +148,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
         per_space(&mut registry, node, &exported_spaces(node, stats.spaces));
     }
     memory::register(&mut registry, node);
+    register_volume(&mut registry, node);
     register_claims(&mut registry, node);
     let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
@@ -219,6 +220,14 @@ fn register_workers(registry: &mut Registry, node: &Node) {
         }
     }
     registry.register("ringhold_node_worker_requests", "Requests that each worker thread has received", requests);
+}
+
+fn register_volume(registry: &mut Registry, node: &Node) {
+    let Some(usage) = node.settings.volume.usage() else { return };
+    bytes_gauge(registry, "ringhold_node_disk_free", "Free space on the volume of the data folder")
+        .set(usage.free_bytes as i64);
+    bytes_gauge(registry, "ringhold_node_disk_size", "Size of the volume of the data folder")
+        .set(usage.total_bytes as i64);
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {

@@ -13,7 +13,7 @@ use ringhold_raft::Handle;
 
 use crate::{
     base::Base,
-    diagnostics::Diagnostics,
+    diagnostics::{Diagnostics, volume::Volume},
     execution::Executor,
     lease::ServingLease,
     memory::{ProcessMemory, Resident},
@@ -57,6 +57,8 @@ pub(crate) struct Settings {
     pub(crate) is_single_threaded: bool,
     /// The size of a fill chunk, passed on as [`Options::chunk_bytes`].
     pub(crate) chunk_bytes: usize,
+    /// The room on the volume of the data folder.
+    pub(crate) volume: Arc<Volume>,
     /// The memory of the process, if the node manages it.
     pub(crate) memory: Option<Arc<ProcessMemory>>,
     pub(crate) stop_timeout: StopTimeout,
@@ -80,6 +82,7 @@ impl Default for Settings {
             has_adviser: true,
             is_single_threaded: false,
             chunk_bytes: CHUNK_BYTES,
+            volume: Arc::default(),
             memory: None,
             stop_timeout: StopTimeout::default(),
             waits_for_peers: false,

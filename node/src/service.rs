@@ -116,6 +116,7 @@ impl Node {
             machine: options.machine_warnings,
             settings: options.ignored_settings,
             saved: None,
+            volume: Arc::default(),
             memory: None,
             stop_timeout: None,
             tls: options.tls.clone(),
@@ -246,7 +247,8 @@ impl Node {
     /// minutes. At shutdown, the node hands over, drains its data connections, closes the health port, saves its
     /// remaining ranges if it [persists](Self::persisting) them, and stops Raft, in that order. It thus reports that it is alive for as long as it serves requests.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
-        let settings = Settings { persists: self.warnings.saved.is_some(), ..self.settings };
+        let settings =
+            Settings { persists: self.warnings.saved.is_some(), volume: self.warnings.volume.clone(), ..self.settings };
         let node = Arc::new(node::Node::new(self.handle.clone(), self.stores, self.sealer, settings));
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let health_cancel = CancellationToken::new();
@@ -303,7 +305,7 @@ impl Node {
             tokio::select! {
                 (served, ()) = async { tokio::join!(serving, draining) } => served?,
                 () = reload_certificates(self.tls.as_deref(), &self.handle) => Ok(()),
-                never = delete_void_file(&node, &self.saved) => never,
+                never = look_after_folder(&node, &self.saved) => never,
             }
         });
         let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
@@ -353,14 +355,12 @@ async fn read_disks(
 }
 
 /// Deletes the file of saved ranges once the node has joined its cluster, which voids that file. Then reserves room for
-/// the next start. Never returns.
-async fn delete_void_file<T>(node: &node::Node, saved: &persist::Folder) -> T {
+/// the next start, and watches the volume. Never returns.
+async fn look_after_folder<T>(node: &node::Node, saved: &persist::Folder) -> T {
     node.base.wait_until_applied(1).await;
     saved.delete();
-    if node.settings.persists {
-        saved.reserve_room();
-    }
-    std::future::pending().await
+    saved.reserve_room();
+    node.settings.volume.watch(saved.path(), &node.base).await
 }
 
 /// Reloads renewed TLS certificates until the future is dropped.

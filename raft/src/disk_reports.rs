@@ -36,6 +36,12 @@ impl DiskReports {
         self.received.lock().insert(node, (report, now_ms()));
     }
 
+    /// Returns whether the voters with room on their disks are no majority.
+    pub(crate) fn are_full(&self, voters: &[NodeId]) -> bool {
+        let full = self.current().into_iter().filter(|(node, report)| report.is_full && voters.contains(node)).count();
+        full > 0 && 2 * full >= voters.len()
+    }
+
     /// Returns the reports that still hold.
     pub(crate) fn current(&self) -> BTreeMap<NodeId, DiskReport> {
         let mut received = self.received.lock();

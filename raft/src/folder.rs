@@ -8,6 +8,7 @@
 //!          rejoin                      the cluster to join again, after an automatic removal
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
 //!                         log-sled.syncs  the number of its syncs
+//!                         reserve     the room that is kept for the log and the snapshots
 //!                         snapshots/   the last two snapshots
 //!          removed-<cluster>-<node>/   the former content, after a removed node has started afresh
 //! ```

@@ -181,6 +181,12 @@ impl Handle {
         self.shared.disks.own.lock().is_sick = is_sick;
     }
 
+    /// Reports whether the disk of the data folder is full.
+    #[doc(hidden)]
+    pub fn set_disk_full(&self, is_full: bool) {
+        self.shared.disks.own.lock().is_full = is_full;
+    }
+
     /// Reports for how many further ranges this node's disk has room. `None` means that it is no limit.
     #[doc(hidden)]
     pub fn set_disk_room(&self, further_ranges: Option<u32>) {

@@ -202,6 +202,14 @@ async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Dead
     if !wait_for_level(shared, proposal.command.level(), deadline).await {
         return Some(Ok((shared.view.state().applied, Err(Rejection::NeedsUpgrade))));
     }
+    if proposal.command.is_optional() && shared.disks.are_full(&shared.published_status().status.voters) {
+        // An earlier leader may have applied it.
+        let state = shared.view.state();
+        return Some(Ok((
+            state.applied,
+            state.answer_to(proposal.request).cloned().unwrap_or(Err(Rejection::DisksFull)),
+        )));
+    }
     match begin_removal(shared, proposal, deadline).await {
         Ok(removal) => {
             lead.into_iter().for_each(|lead| shared.appended.insert(lead, proposal.request));

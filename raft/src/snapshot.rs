@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     folder::{PARTIAL_SUFFIX, write_atomically},
     sealed,
-    store::StoreError,
+    store::{Reserve, StoreError},
     types::{LogId, SnapshotMeta},
 };
 
@@ -86,7 +86,9 @@ impl Snapshots {
     /// Stores a snapshot durably, and then deletes all but the newest two.
     pub(crate) fn save(&self, stored: &Stored) -> Result<(), StoreError> {
         let path = self.folder.join(file_name(stored.meta.last_log_id));
-        write_atomically(&path, &sealed::seal(CHECKSUM_TAG, stored)?).map_err(StoreError::io(&path))?;
+        let bytes = sealed::seal(CHECKSUM_TAG, stored)?;
+        Reserve::beside(&self.folder).make_room(bytes.len());
+        write_atomically(&path, &bytes).map_err(StoreError::io(&path))?;
         self.files()?.iter().rev().skip(KEEP).try_for_each(|old| remove(old))
     }
 

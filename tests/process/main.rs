@@ -15,6 +15,7 @@ mod dev;
 mod effects;
 mod experiments;
 mod formation;
+mod full_disks;
 mod full_replicas;
 mod interrupted_writes;
 mod lists;

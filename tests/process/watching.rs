@@ -9,7 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, server::Server, wait};
+use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, server::Server, volume::Volume, wait};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -33,6 +33,7 @@ const REFUSES_WRITES: &str = "RingholdBackendRefusesWrites";
 const BEHIND: &str = "RingholdWriteBehindLag";
 const CERTIFICATE: &str = "RingholdCertificateEnds";
 const MEMORY: &str = "RingholdMemoryNearLimit";
+const DISK: &str = "RingholdDiskNearlyFull";
 const OVERLOADED: &str = "RingholdOverloaded";
 const FAILING: &str = "RingholdRequestsFail";
 const COMMANDS_FAIL: &str = "RingholdRedisCommandsFail";
@@ -61,6 +62,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     let mut fleet = Fleet::prepare(3).with_flags(&flags);
     certs(fleet.folder(), &["init", "127.0.0.1"]);
     (0..3).for_each(|number| set(&mut fleet, number, &shows("127.0.0.1")));
+    let volume = Volume::mount(&fleet.members[0].data, 64);
     fleet.start_nodes(&[0, 1, 2]);
     let of_routers = shows("router");
     let of_routers: Vec<_> = of_routers.iter().map(|(name, value)| (*name, value.as_str())).collect();
@@ -120,6 +122,10 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     }
     prometheus.wait_for_alert(&traffic, MEMORY).await;
     api.patch("/api/cache/config", &json!({"max_memory": 1 << 30})).await.ok();
+
+    volume.fill();
+    prometheus.wait_for_alert(&traffic, DISK).await;
+    volume.free();
 
     // A short timeout resets the ranges of killed nodes soon enough for the test to see it.
     api.patch("/api/cluster/settings", &json!({"reset_after_s": 1})).await.ok();

@@ -495,6 +495,10 @@ pub enum Rejection {
     /// A setting that the command depends on has changed. Only commands of feature level 4 are rejected like this.
     #[error("someone else has changed the configuration in the meantime")]
     Outdated,
+    /// The command is [optional](Command::is_optional), and too few voters have room for it. Only the leader rejects a command
+    /// like this, so it is never in the log.
+    #[error("the nodes' disks are full, so the cluster takes only the changes that it needs; free some space on them")]
+    DisksFull,
 }
 
 /// The result of a command, as it is returned to the proposer and remembered for retries.

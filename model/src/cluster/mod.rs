@@ -26,6 +26,7 @@ mod invariants;
 mod level;
 mod maintenance;
 mod moves;
+mod optional;
 mod proposer;
 mod quota;
 mod replaced;

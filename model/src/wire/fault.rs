@@ -199,6 +199,9 @@ impl Fault {
         {
             return Cow::Owned(Self::TooLarge { bytes: needed, max });
         }
+        if *self == Self::Rejected(Rejection::DisksFull) && level < FeatureLevel::DISK_REPORTS {
+            return Cow::Owned(Self::Rejected(Rejection::BadSettings(self.to_string())));
+        }
         if level < FeatureLevel::HOLD_AND_LIMIT_FAULTS {
             match *self {
                 Self::TooManyLeases => return Cow::Owned(Self::Overloaded),

@@ -9,6 +9,7 @@ mod history;
 mod latency;
 mod resident;
 mod times;
+pub(crate) mod volume;
 mod warnings;
 
 use std::{sync::OnceLock, time::Instant};

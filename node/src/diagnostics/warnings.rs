@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::tls::{Tls, certificate_warnings, connection_warnings};
 
-use super::resident;
+use super::{resident, volume::Volume};
 use crate::{
     base::Base,
     memory::ProcessMemory,
@@ -25,6 +25,7 @@ pub(crate) struct Warnings {
     pub(crate) settings: IgnoredSettings,
     /// The folder in which the node will save its ranges, if it does.
     pub(crate) saved: Option<persist::Folder>,
+    pub(crate) volume: Arc<Volume>,
     pub(crate) memory: Option<Arc<ProcessMemory>>,
     pub(crate) stop_timeout: Option<StopTimeout>,
     pub(crate) tls: Option<Arc<Tls>>,
@@ -40,6 +41,7 @@ impl Warnings {
         let settings = self.about_settings(base).unwrap_or_default();
         let mut machine = (self.machine)(max_memory(&control.state()));
         machine.extend(self.memory.as_deref().and_then(resident::warning));
+        machine.extend(self.volume.warning());
         machine.extend(base.overload.warnings());
         machine.extend(control.clock_warning());
         machine.extend(control.leader_warnings());

@@ -48,6 +48,10 @@ impl Folder {
         }
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.folder
+    }
+
     /// Reserves the room for the next start, unless that would leave the running node less than as much again.
     pub(crate) fn reserve_room(&self) {
         if self.has_reserve() || self.free_bytes().is_none_or(|free| free < 2 * START_BYTES) {

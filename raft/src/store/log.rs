@@ -16,7 +16,7 @@ use openraft::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Durability, ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, OnFatal, Record, StoreError,
+    Durability, ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, OnFatal, Record, Reserve, StoreError,
     sync::{SyncThread, Write},
 };
 use crate::sealed;
@@ -40,10 +40,14 @@ pub(crate) struct LogStore {
 
 impl LogStore {
     /// Checks the whole log for damaged or missing records, and starts the sync thread.
-    pub(crate) fn open(disk: Arc<dyn LogDisk>, on_fatal: OnFatal) -> Result<Self, StoreError> {
+    pub(crate) fn open(
+        disk: Arc<dyn LogDisk>,
+        reserve: Option<Reserve>,
+        on_fatal: OnFatal,
+    ) -> Result<Self, StoreError> {
         check(&*disk)?;
         let durability = Durability::default();
-        let sync = Arc::new(SyncThread::start(Arc::clone(&disk), durability.clone(), on_fatal)?);
+        let sync = Arc::new(SyncThread::start(Arc::clone(&disk), reserve, durability.clone(), on_fatal)?);
         Ok(Self { disk, sync, durability })
     }
 

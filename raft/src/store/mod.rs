@@ -13,7 +13,7 @@
 //! - A failed sync makes the store unusable for good, because the kernel may have dropped the dirty pages.
 //! - A log with a gap, a damaged record or a lost sync is rejected at startup. The program never repairs or wipes it.
 //!
-//! Reading order: `disk` → `durability` → `sync` → `log` → `sled`, `redb` → `counted`.
+//! Reading order: `disk` → `durability` → `sync` → `log` → `sled`, `redb` → `counted`, `reserve`.
 
 mod counted;
 mod disk;
@@ -21,6 +21,7 @@ mod durability;
 mod error;
 mod log;
 mod redb;
+mod reserve;
 mod sled;
 mod sync;
 #[cfg(test)]
@@ -38,6 +39,7 @@ pub(crate) use durability::Durability;
 pub use error::StoreError;
 pub(crate) use log::{LogStore, READ_ENTRIES_MAX};
 pub use redb::RedbDisk;
+pub(crate) use reserve::Reserve;
 pub use sled::SledDisk;
 pub(crate) use sync::OnFatal;
 
@@ -87,7 +89,8 @@ pub(crate) fn open(kind: StoreKind, folder: &Path, on_fatal: OnFatal) -> Result<
     if is_new {
         end_creation(&marker).map_err(StoreError::io(&marker))?;
     }
-    LogStore::open(Arc::new(counted::Counted::open(disk, &folder.with_extension(SYNCS_SUFFIX))?), on_fatal)
+    let counted = counted::Counted::open(disk, &folder.with_extension(SYNCS_SUFFIX))?;
+    LogStore::open(Arc::new(counted), Some(Reserve::beside(folder).created()), on_fatal)
 }
 
 fn exists(path: &Path) -> Result<bool, StoreError> {

@@ -11,7 +11,7 @@ use std::{
 
 use tokio::sync::oneshot;
 
-use super::{Durability, LogDisk, Meta, Record, StoreError, durability::UNSYNCED_MAX};
+use super::{Durability, LogDisk, Meta, Record, Reserve, StoreError, durability::UNSYNCED_MAX};
 
 /// The callback that the sync thread calls once, after it has logged a permanent failure of the store. It must end the
 /// process, because openraft may rely on writes that are not on disk.
@@ -41,6 +41,14 @@ impl Write {
         !matches!(self, Self::Purge(_) | Self::Meta(Meta::Committed, _) | Self::Barrier)
     }
 
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Append(records) => records.iter().map(|record| record.bytes.len()).sum(),
+            Self::Meta(_, bytes) => bytes.len(),
+            Self::Truncate(_) | Self::Purge(_) | Self::Barrier => 0,
+        }
+    }
+
     fn apply(self, disk: &dyn LogDisk) -> Result<(), StoreError> {
         match self {
             Self::Append(records) => disk.append(records),
@@ -64,12 +72,17 @@ pub(super) struct SyncThread {
 }
 
 impl SyncThread {
-    pub(super) fn start(disk: Arc<dyn LogDisk>, durability: Durability, on_fatal: OnFatal) -> Result<Self, StoreError> {
+    pub(super) fn start(
+        disk: Arc<dyn LogDisk>,
+        reserve: Option<Reserve>,
+        durability: Durability,
+        on_fatal: OnFatal,
+    ) -> Result<Self, StoreError> {
         let (queue, jobs) = sync_channel(JOBS_MAX);
         let shared = durability.clone();
         let thread = thread::Builder::new()
             .name("raft-sync".to_owned())
-            .spawn(move || run(&*disk, &jobs, &shared, &*on_fatal))
+            .spawn(move || run(&*disk, reserve.as_ref(), &jobs, &shared, &*on_fatal))
             .map_err(StoreError::io("thread raft-sync"))?;
         Ok(Self { queue: Some(queue), durability, thread: Some(thread) })
     }
@@ -105,9 +118,16 @@ impl Drop for SyncThread {
 
 /// Commits batches of writes until the first failure. A failed write may be half done, and after a failed sync the
 /// kernel may have dropped the dirty pages.
-fn run(disk: &dyn LogDisk, jobs: &Receiver<Job>, durability: &Durability, on_fatal: &dyn Fn(&StoreError)) {
+fn run(
+    disk: &dyn LogDisk,
+    reserve: Option<&Reserve>,
+    jobs: &Receiver<Job>,
+    durability: &Durability,
+    on_fatal: &dyn Fn(&StoreError),
+) {
     while let Ok(first) = jobs.recv() {
-        let (writes, waiting): (Vec<_>, Vec<_>) = std::iter::once(first).chain(jobs.try_iter()).unzip();
+        let (writes, waiting): (Vec<Write>, Vec<_>) = std::iter::once(first).chain(jobs.try_iter()).unzip();
+        reserve.inspect(|reserve| reserve.make_room(writes.iter().map(Write::bytes).sum()));
         if let Err(error) = commit(disk, writes, durability) {
             tracing::error!(%error, "the raft log cannot be made durable; the process must end");
             on_fatal(&StoreError::Poisoned(error.to_string()));

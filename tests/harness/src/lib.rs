@@ -37,4 +37,5 @@ mod running;
 pub mod seeds;
 pub mod server;
 pub mod status;
+pub mod volume;
 pub mod wait;

@@ -201,7 +201,7 @@ fn after_one_failed_sync_nothing_is_acknowledged_and_no_sync_is_tried_again() {
     let on_fatal = Arc::new(move |_: &StoreError| {
         count.fetch_add(1, Ordering::Relaxed);
     });
-    let mut store = LogStore::open(Arc::clone(&disk) as _, on_fatal).unwrap();
+    let mut store = LogStore::open(Arc::clone(&disk) as _, None, on_fatal).unwrap();
     block_on(async {
         append(&mut store, [entry(0, 10)]).await.unwrap();
         disk.is_broken.store(true, Ordering::Relaxed);
@@ -217,7 +217,7 @@ fn after_one_failed_sync_nothing_is_acknowledged_and_no_sync_is_tried_again() {
 #[test]
 fn many_waiters_share_one_sync() {
     let disk = Arc::new(Failing::default());
-    let store = LogStore::open(Arc::clone(&disk) as _, panic_on_fatal()).unwrap();
+    let store = LogStore::open(Arc::clone(&disk) as _, None, panic_on_fatal()).unwrap();
     block_on(async {
         let mut votes = tokio::task::JoinSet::new();
         for term in 0..200 {

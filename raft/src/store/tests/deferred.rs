@@ -60,7 +60,7 @@ async fn is_ready(step: impl Future) -> bool {
 fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
     let (dir, (permits, gate)) = (tempfile::tempdir().unwrap(), sync_channel(2));
     let disk = Gated(SledDisk::open(dir.path()).unwrap(), Mutex::new(gate));
-    let mut store = LogStore::open(Arc::new(disk), panic_on_fatal()).unwrap();
+    let mut store = LogStore::open(Arc::new(disk), None, panic_on_fatal()).unwrap();
     // Rebind `permits` so that it is dropped before `store`. If an assertion fails, that unblocks the sync thread,
     // which the store's destructor would otherwise wait for forever.
     let permits = permits;

@@ -234,7 +234,7 @@ impl ApiError {
             Rejection::TooManyNamespaces(_) | Rejection::BadNamespaceName => &["header", "X-Cache-Namespace"],
             Rejection::DefaultNamespace => &["path", "namespace"],
             Rejection::BadConfig(_) => &["body"],
-            Rejection::NotFormed | Rejection::UnknownNamespace => {
+            Rejection::NotFormed | Rejection::UnknownNamespace | Rejection::DisksFull => {
                 return Self::unavailable(rejection.to_string(), call);
             }
             Rejection::Outdated => return Self::Outdated(format!("Nothing was changed, because {rejection}")),

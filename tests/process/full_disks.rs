@@ -1,0 +1,76 @@
+//! Tests of volumes that fill up, with stored items or with another program's files.
+
+use ringhold_harness::{client::Api, fleet::Fleet, volume::Volume, wait};
+use serde_json::json;
+
+use crate::{
+    maintenance::cli,
+    warm_restart::{store, stored},
+};
+
+async fn start() -> (Fleet, Vec<Volume>) {
+    let mut fleet = Fleet::prepare(3).with_flags(&["--ranges", "16", "--workers", "1", "--cache-default-ttl", "0"]);
+    let volumes = fleet.members.iter().map(|member| Volume::mount(&member.data, 64)).collect();
+    fleet.start_nodes(&[0, 1, 2]);
+    fleet.start_router().await;
+    fleet.wait_healthy().await;
+    fleet.wait_settled().await;
+    (fleet, volumes)
+}
+
+async fn write_through(api: &Api, key: usize, bytes: usize) -> bool {
+    let item = json!({"key": format!("k{key}"), "value": "v".repeat(bytes), "strategy": "write_through"});
+    api.post("/api/cache/set", &item).await.status == 200
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn disks_that_another_program_keeps_full_cost_no_item_in_memory() {
+    let (fleet, volumes) = start().await;
+    let (api, pages) = (fleet.api(), fleet.api().in_namespace("pages"));
+    store(&api, "memory", 60).await;
+    store(&pages, "memory", 1).await;
+    for _ in 0..30 {
+        volumes.iter().for_each(Volume::fill);
+        pages.post("/api/cache/clear", &json!({})).await.ok();
+    }
+    let mut ttls = 1..;
+    let mut configure = || {
+        let (api, patch) = (api.clone(), json!({"default_ttl": ttls.next()}));
+        async move { api.patch("/api/cache/config", &patch).await }
+    };
+    let refusal = wait::slowly_until("a refusal", || {
+        let response = configure();
+        async { Some(response.await).filter(|response| response.status == 503) }
+    });
+    assert!(refusal.await.json()["detail"].as_str().unwrap().contains("disks are full"));
+    assert!(cli(&fleet, "doctor").contains("KiB free"));
+    assert_eq!(stored(&api, "memory").await, 60);
+
+    volumes.iter().for_each(Volume::free);
+    wait::until("a change of the configuration", || {
+        let response = configure();
+        async { (response.await.status == 200).then_some(()) }
+    })
+    .await;
+    assert_eq!(stored(&api, "memory").await, 60);
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn a_clear_makes_the_room_of_stored_items_usable_again() {
+    let (fleet, _volumes) = start().await;
+    let (large, small) = (fleet.api().in_namespace("large"), fleet.api().in_namespace("small"));
+    assert!(write_through(&small, 0, 10).await);
+    let mut count = 0;
+    while write_through(&large, count, 500_000).await {
+        count += 1;
+    }
+    assert!(count > 40, "only {count} items fit");
+    assert_eq!(small.value("k0").await, Some(json!("v".repeat(10))));
+
+    large.post("/api/cache/clear", &json!({})).await.ok();
+    for key in 0..count / 2 {
+        wait::slowly_until("room for an item", async || write_through(&large, key, 500_000).await.then_some(())).await;
+    }
+}
