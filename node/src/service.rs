@@ -26,7 +26,7 @@ use crate::{
     replication::ReplicationTasks,
     rpc::{DataService, spawn_workers},
     stop_timeout::StopTimeout,
-    tiering::{RowCodec, Stores},
+    tiering::{RowCodec, Stores, local::Progress},
 };
 
 /// Maximum number of accepted data connections that wait for a worker.
@@ -340,6 +340,7 @@ async fn read_disks(
     stops: [&CancellationToken; 2],
 ) -> Option<Result<(), String>> {
     let reading = async {
+        *node.tiering.progress.lock().await = Progress::open(saved.path());
         node.tiering.read_disks(node.settings.discards_unreadable).await?;
         let (node, saved, stops) = (node.clone(), saved.clone(), stops.map(CancellationToken::clone));
         let is_stopped = move || stops.iter().any(CancellationToken::is_cancelled);

@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 use ringhold_model::{
@@ -175,6 +175,12 @@ impl Handle {
         self.shared.restore_check.get_or_init(|| Box::new(check));
     }
 
+    /// Reports that the protected rows are incomplete, so that the node leaves its ranges to intact members (rule R9).
+    #[doc(hidden)]
+    pub fn doubt_rows(&self) {
+        self.shared.doubts_rows.store(true, Relaxed);
+    }
+
     /// Reports whether a store on this node's disk takes no writes. The leader may then take the node's lease (rule R6).
     #[doc(hidden)]
     pub fn set_disk_sick(&self, is_sick: bool) {
@@ -317,7 +323,7 @@ impl Handle {
     /// Returns this node's id if it has ended because the cluster confirmed that it was removed. The cluster then needs
     /// nothing from its data folder.
     pub fn confirmed_removal(&self) -> Option<NodeId> {
-        self.node_id().filter(|_| self.shared.is_removal_confirmed.load(std::sync::atomic::Ordering::Relaxed))
+        self.node_id().filter(|_| self.shared.is_removal_confirmed.load(Relaxed))
     }
 
     /// If this node has ended because the leader removed it automatically, prepares its data `folder` so that the next

@@ -143,6 +143,8 @@ pub(crate) struct Shared {
     pub(crate) saved: OnceLock<SavedRanges>,
     /// Set if the data plane has found rows on its disks.
     pub(crate) restore_check: OnceLock<RestoreCheck>,
+    /// Whether this node's disks have lost or damaged rows while it was down. It is set before the node runs.
+    pub(crate) doubts_rows: AtomicBool,
     /// The error of `restore_check` with which the node has ended.
     pub(crate) restore_failure: OnceLock<String>,
     /// The reason why this member delays its start. Only the start task writes it.
@@ -202,6 +204,7 @@ impl Shared {
             is_removal_confirmed: AtomicBool::new(false),
             saved: OnceLock::new(),
             restore_check: OnceLock::new(),
+            doubts_rows: AtomicBool::new(false),
             restore_failure: OnceLock::new(),
             start_obstacle: Mutex::default(),
             stop_signal_ms: OnceLock::new(),

@@ -1,6 +1,6 @@
 //! Keeps a restarted node from starting while that would lose the rows on its disks (rule C10, decision 41).
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use ringhold_model::{
     FeatureLevel, NodeId, RangeId,
@@ -33,6 +33,8 @@ pub(crate) struct RowsGate {
     pub(crate) is_rejected: bool,
     /// Whether the data plane's check has passed. Until then, no other node may leave its ranges to this one.
     can_restore: bool,
+    /// The time from which a node with doubtful rows no longer expects an intact member.
+    doubt_ends: Option<Deadline>,
 }
 
 impl RowsGate {
@@ -49,7 +51,7 @@ impl RowsGate {
 
         let unserved = unsaved_ranges(shared, &state, me).filter(|(_, record)| !presence.is_served(record));
         let checked = check(&state, &unserved.map(|(range, _)| range).collect());
-        self.can_restore = checked.is_ok();
+        self.can_restore = checked.is_ok() && !self.defers_to_others(shared, &state);
         if let Err(reason) = checked {
             if is_settled {
                 refuse(shared, reason).await;
@@ -66,6 +68,14 @@ impl RowsGate {
             obstacle.into_iter().for_each(|obstacle| tracing::warn!("{obstacle}"));
         }
         awaited.is_empty()
+    }
+
+    /// Returns whether this node has doubtful rows, and so must not be a range's last member (rule R9). The others then wait for
+    /// it as if it were absent, and it starts first. That ends after `reset_after_s`, because they may be doubtful or gone too.
+    fn defers_to_others(&mut self, shared: &Shared, state: &ClusterState) -> bool {
+        let timeout = Duration::from_secs(state.settings.reset_after_s.into());
+        let has_ended = self.doubt_ends.get_or_insert_with(|| Deadline::after(timeout)).has_passed();
+        shared.doubts_rows.load(Relaxed) && (!has_ended || state.maintenance.is_some())
     }
 
     async fn ask_leader(&self, shared: &Shared, me: NodeId) -> Option<Presence> {

@@ -1,6 +1,10 @@
 //! The [`Driver`] trait, which every backend implements, and its result types.
 
-use std::{fmt, path::Path, pin::Pin};
+use std::{
+    fmt,
+    path::{Path, PathBuf},
+    pin::Pin,
+};
 
 use bytes::Bytes;
 use rustix::fs::statvfs;
@@ -182,6 +186,14 @@ pub trait Driver: fmt::Debug + Send + Sync {
     /// Measures the room on the node's own disk. Returns `None` if it is unknown, as for a shared backend.
     fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
         Box::pin(async { Ok(None) })
+    }
+
+    /// Copies all rows on the node's own disk to a place that the driver never reads or changes, and returns that place.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the copy fails, or the driver does not implement it.
+    fn keep_copy(&self) -> CallFuture<'_, PathBuf> {
+        Box::pin(async { Err(Error::Refused("it cannot copy its rows".into())) })
     }
 
     /// Follows the backend's announcements, such as that of a failover, until the future is dropped.

@@ -12,7 +12,7 @@ use ringhold_model::config::Backend;
 use super::{
     Stores,
     keys::KeyLocks,
-    local::{LeftoverRows, SettleCalls},
+    local::{LeftoverRows, Progress, SettleCalls},
     unsynced::Unsynced,
 };
 use crate::{base::Base, execution::Executor};
@@ -27,6 +27,8 @@ pub(crate) struct Tiering {
     pub(super) settle_calls: SettleCalls,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
+    /// How far the stores on the disks have come. Only the start, the stop and the renewal of the token lock it.
+    pub(crate) progress: tokio::sync::Mutex<Progress>,
     /// The number of changes to the disks' rows before the last recorded renewal of the start token.
     pub(super) renewed_changes: AtomicU64,
     /// Per-key locks that order the requests for a key. They are acquired before the key locks of `stores`, which
@@ -51,7 +53,18 @@ impl Tiering {
             store.driver().set_clock(Arc::new(move || base.control.incarnation().map(|_| base.clock.now().wall_ms)));
         }
         let (settle_calls, leftovers, renewed_changes, request_locks, first_use, unsynced) = Default::default();
-        Self { base, executor, stores, settle_calls, leftovers, renewed_changes, request_locks, first_use, unsynced }
+        Self {
+            base,
+            executor,
+            stores,
+            progress: Default::default(),
+            settle_calls,
+            leftovers,
+            renewed_changes,
+            request_locks,
+            first_use,
+            unsynced,
+        }
     }
 
     /// Returns a backend's writes that may have been acknowledged before the disks had them.

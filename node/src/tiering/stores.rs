@@ -150,6 +150,11 @@ impl Stores {
         self.journal.as_ref().is_some_and(|journal| std::ptr::eq(journal, store))
     }
 
+    /// Returns the name of a store in files and messages.
+    pub(super) fn name(&self, store: &Store) -> &'static str {
+        if self.is_journal(store) { "journal" } else { store.backend().as_str() }
+    }
+
     /// Returns the kinds of rows that `store` holds.
     pub(super) fn rows_in(&self, store: &Store) -> impl Iterator<Item = Rows> {
         let served = self.served().filter(move |(_, own)| std::ptr::eq(*own, store)).map(|(backend, _)| backend.into());

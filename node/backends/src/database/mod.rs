@@ -283,6 +283,17 @@ impl Driver for Database {
         })
     }
 
+    fn keep_copy(&self) -> CallFuture<'_, PathBuf> {
+        Box::pin(async move {
+            let mut copy =
+                self.file.clone().ok_or_else(|| Error::Refused("it is not on this node".into()))?.into_os_string();
+            copy.push(format!(".doubtful-{}", self.connections.clock.passed_ms()));
+            let query = format!("VACUUM INTO '{}'", copy.to_string_lossy().replace('\'', "''"));
+            self.connections.run(Access::Write, || Statement::new(Dialect::Sqlite, &query)).await?;
+            Ok(copy.into())
+        })
+    }
+
     fn setbacks(&self) -> u64 {
         self.restarts.load(Relaxed) + self.connections.losses()
     }

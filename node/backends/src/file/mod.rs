@@ -13,6 +13,7 @@
 //! never served.
 
 mod contents;
+mod format;
 
 use std::{
     collections::BTreeMap,
@@ -30,7 +31,10 @@ use parking_lot::Mutex;
 use ringhold_rpc::Lock;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use self::contents::Contents;
+use self::{
+    contents::Contents,
+    format::{MAGIC, StoredRow, decode, encode},
+};
 use super::{
     clock::{Clock, TimeSource},
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
@@ -39,9 +43,6 @@ use super::{
     row::{Row, RowKey, Stamp},
 };
 
-const MAGIC: &[u8; 8] = b"RINGHOLD";
-const FORMAT: u32 = 1;
-const HEAD_BYTES: usize = 36;
 /// Number of subfolders over which the rows are spread.
 const FOLDERS: u32 = 256;
 /// Number of lock stripes that serialize writes to the same file.
@@ -76,13 +77,6 @@ struct Inner {
     /// Calls that sync or take a row's lock have their own threads, so that reads go on while syncs hang.
     writers: DiskThreads,
     readers: DiskThreads,
-}
-
-struct StoredRow {
-    namespace: String,
-    key: String,
-    expires_at_ms: u64,
-    body: Bytes,
 }
 
 impl Files {
@@ -204,6 +198,21 @@ impl Driver for Files {
 
     fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
         self.run(&self.0.readers, |files| Ok(DiskSpace::of(&files.root)))
+    }
+
+    fn keep_copy(&self) -> CallFuture<'_, PathBuf> {
+        self.run(&self.0.writers, |files| {
+            let copy = files.root.join(DAMAGED).join(format!("doubtful-{}", files.clock.passed_ms()));
+            make_folder(&copy).map_err(refused)?;
+            for folder in 0..FOLDERS {
+                // A row's file is replaced and never changed, so a link is as good as a copy.
+                for path in files.files(folder)? {
+                    let name = format!("{folder:02x}{}", path.file_name().unwrap_or_default().to_string_lossy());
+                    fs::hard_link(&path, copy.join(name)).map_err(refused)?;
+                }
+            }
+            sync(&copy).map(|()| copy).map_err(refused)
+        })
     }
 
     fn setbacks(&self) -> u64 {
@@ -380,37 +389,6 @@ impl Inner {
 /// Returns the number of the subfolder that a row's file is in.
 fn folder_number(path: &Path) -> Option<usize> {
     usize::from_str_radix(path.parent()?.file_name()?.to_str()?, 16).ok()
-}
-
-fn encode(row: &Row, clock: &Clock) -> Vec<u8> {
-    let RowKey { namespace, key } = &row.key;
-    let expires_at_ms = row.ttl_ms.map_or(0, |ttl| clock.expiry_ms(ttl));
-    let mut rest = Vec::with_capacity(HEAD_BYTES + namespace.len() + key.len() + row.body.len());
-    rest.extend_from_slice(&expires_at_ms.to_be_bytes());
-    rest.extend_from_slice(&(namespace.len() as u32).to_be_bytes());
-    rest.extend_from_slice(&(key.len() as u32).to_be_bytes());
-    rest.extend_from_slice(namespace.as_bytes());
-    rest.extend_from_slice(key.as_bytes());
-    rest.extend_from_slice(&row.body);
-    [&MAGIC[..], &FORMAT.to_be_bytes(), &xxh3_64(&rest).to_be_bytes(), &rest].concat()
-}
-
-/// Decodes a row file. Returns `None` if it is corrupt.
-fn decode(bytes: Vec<u8>) -> Option<StoredRow> {
-    let rest = bytes.strip_prefix(MAGIC)?.strip_prefix(&FORMAT.to_be_bytes())?;
-    let (checksum, rest) = rest.split_first_chunk::<8>()?;
-    if xxh3_64(rest) != u64::from_be_bytes(*checksum) {
-        return None;
-    }
-    let (expires, rest) = rest.split_first_chunk::<8>()?;
-    let (namespace_bytes, rest) = rest.split_first_chunk::<4>()?;
-    let (key_bytes, rest) = rest.split_first_chunk::<4>()?;
-    let (namespace, rest) = rest.split_at_checked(u32::from_be_bytes(*namespace_bytes) as usize)?;
-    let (key, body) = rest.split_at_checked(u32::from_be_bytes(*key_bytes) as usize)?;
-    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
-    let (expires_at_ms, namespace, key) = (u64::from_be_bytes(*expires), text(namespace)?, text(key)?);
-    let from = bytes.len() - body.len();
-    Some(StoredRow { namespace, key, expires_at_ms, body: Bytes::from(bytes).slice(from..) })
 }
 
 fn remove(path: &Path) -> Result<bool, Error> {

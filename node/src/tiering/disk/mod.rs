@@ -7,6 +7,7 @@ mod floor;
 mod stall;
 
 use std::{
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
@@ -33,6 +34,8 @@ pub(crate) struct DiskState {
     damaged: AtomicU64,
     /// The number of signs that rows are missing, apart from those that the driver counts.
     missing: AtomicU64,
+    /// The number of all signs up to which the missing rows have been restored.
+    repaired: AtomicU64,
     floor: Floor,
     stall: Stall,
 }
@@ -54,8 +57,18 @@ impl DiskState {
         self.floor.room()
     }
 
-    pub(super) fn missing_rows(&self) -> u64 {
-        self.missing.load(Relaxed)
+    /// Counts the signs of missing rows, including those that the store's `driver` has seen.
+    pub(super) fn signs(&self, driver: &dyn Driver) -> u64 {
+        driver.damaged() + driver.setbacks() + self.missing.load(Relaxed)
+    }
+
+    /// Records that the rows which were missing at that count of [signs](Self::signs) are back.
+    pub(super) fn set_repaired(&self, signs: u64) {
+        self.repaired.store(signs, Relaxed);
+    }
+
+    pub(super) fn is_whole(&self, driver: &dyn Driver) -> bool {
+        self.repaired.load(Relaxed) == self.signs(driver)
     }
 }
 
@@ -169,6 +182,10 @@ impl Driver for Disk {
 
     fn check_writes(&self) -> CallFuture<'_, ()> {
         self.driver.check_writes()
+    }
+
+    fn keep_copy(&self) -> CallFuture<'_, PathBuf> {
+        self.driver.keep_copy()
     }
 
     fn setbacks(&self) -> u64 {

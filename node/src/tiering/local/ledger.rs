@@ -99,7 +99,7 @@ impl Disks {
         if tiering.stores.disks().next().is_none() {
             return;
         }
-        let leftovers = self.leftovers.take();
+        let mut leftovers = self.leftovers.take();
         let run = tiering.base.control.incarnation().unwrap_or_default().0;
         // This start has reset these ranges. A resumed range gets a new epoch too, but keeps its members.
         let is_reset = |record: &RangeRecord| {
@@ -107,6 +107,9 @@ impl Disks {
         };
         let began = state.primaries_of(me).filter(|(_, record)| leftovers.is_some() && is_reset(record));
         let inherited: BTreeMap<RangeId, Epoch> = began.map(|(range, record)| (range, record.epoch)).collect();
+        for disk in leftovers.iter_mut().flatten() {
+            disk.set_outdated_rows_aside(tiering, state, &inherited).await;
+        }
         let mut ledger = Ledger {
             cluster: state.cluster,
             namespaces: state.namespaces.values().map(|record| record.name.clone()).collect(),
@@ -208,7 +211,7 @@ fn note() -> RowKey {
     RowKey { namespace: "".into(), key: "tiers".into() }
 }
 
-fn envelope(stamp: Stamp, value: &RawValue) -> Envelope<'_> {
+pub(super) fn envelope(stamp: Stamp, value: &RawValue) -> Envelope<'_> {
     Envelope {
         ver: stamp.to_text().into(),
         key: "ranges".into(),

@@ -19,10 +19,14 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use serde_json::value::RawValue;
 
-use super::ledger::{Ledger, had_tiers};
+use super::{
+    ledger::{Ledger, had_tiers},
+    progress::{Progress, set_aside},
+};
 use crate::tiering::{
     Store, Stores, Tiering,
     form::{is_corrupt, row_fingerprint},
+    journal_folder,
     row_record::record_of,
 };
 
@@ -39,6 +43,8 @@ pub(crate) struct LeftoverRows {
     pub(super) ledger: Ledger,
     rows: Vec<LeftoverRow>,
     pub(super) sealed: Vec<SealedRow>,
+    /// The name of the store, if it has vanished or gone back in time.
+    pub(super) outdated: Option<&'static str>,
 }
 
 /// A row found on disk. Its value is omitted if the engine will keep only a stub for it.
@@ -79,13 +85,13 @@ impl LeftoverRows {
     /// # Errors
     /// A disk cannot be read; the message tells the operator what to do. Treating the disk as empty would make the
     /// sweep delete all its rows.
-    pub(crate) async fn read(stores: &Stores) -> Result<Vec<Self>, String> {
+    pub(crate) async fn read(stores: &Stores, progress: &mut Progress) -> Result<Vec<Self>, String> {
         if let Some(journal) = &stores.journal {
             stores.set_had_tiers(had_tiers(journal).await);
         }
         let mut all = Vec::new();
         for store in stores.disks() {
-            let read = Self::read_with_retries(stores, store).await;
+            let read = Self::read_with_retries(stores, store, progress).await;
             all.extend(read.map_err(|error| {
                 let what = if stores.is_journal(store) { "journal".into() } else { format!("backend `{}`", store.backend()) };
                 format!(
@@ -97,10 +103,10 @@ impl LeftoverRows {
         Ok(all)
     }
 
-    async fn read_with_retries(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
+    async fn read_with_retries(stores: &Stores, store: &Store, progress: &mut Progress) -> Result<Option<Self>, Error> {
         let deadline = Deadline::after(READ_RETRY_MAX);
         loop {
-            match Self::read_one(stores, store).await {
+            match Self::read_one(stores, store, progress).await {
                 Err(error) if !deadline.has_passed() => {
                     tracing::warn!(backend = %store.backend(), %error, "this node's disk cannot be read yet");
                     tokio::time::sleep(PAUSE).await;
@@ -110,9 +116,11 @@ impl LeftoverRows {
         }
     }
 
-    async fn read_one(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
-        let Some(ledger) = Ledger::read(store, Deadline::after(CALL_TIMEOUT)).await? else { return Ok(None) };
-        let mut found = Self { ledger: ledger.clone(), rows: Vec::new(), sealed: Vec::new() };
+    async fn read_one(stores: &Stores, store: &Store, progress: &mut Progress) -> Result<Option<Self>, Error> {
+        let outdated = progress.is_outdated(stores, store).await?.then(|| stores.name(store));
+        let ledger = Ledger::read(store, Deadline::after(CALL_TIMEOUT)).await?;
+        let Some(ledger) = ledger.or_else(|| outdated.map(|_| Ledger::default())) else { return Ok(None) };
+        let mut found = Self { ledger: ledger.clone(), rows: Vec::new(), sealed: Vec::new(), outdated };
         for name in &ledger.namespaces {
             let namespace = Arc::<str>::from(name.as_str());
             for (backend, folder) in stores.folders(store, name) {
@@ -175,6 +183,31 @@ impl LeftoverRows {
 
     pub(super) fn is_empty(&self) -> bool {
         self.rows.is_empty() && self.sealed.is_empty()
+    }
+
+    /// Keeps the rows of an outdated store from being restored in `ranges`, where they could bring back deleted items (rule R9).
+    /// They stay in a copy of the store.
+    pub(super) async fn set_outdated_rows_aside(
+        &mut self,
+        tiering: &Tiering,
+        state: &ClusterState,
+        ranges: &BTreeMap<RangeId, Epoch>,
+    ) {
+        let (stores, outdated) = (&tiering.stores, self.outdated.filter(|_| !ranges.is_empty()));
+        let Some(store) = stores.disks().find(|store| Some(stores.name(store)) == outdated) else { return };
+        let plain = std::mem::take(&mut self.rows).into_iter().filter_map(|row| {
+            Some((serde_json::from_slice::<Envelope<'_>>(&row.body).ok()?.key, row.space, row.tier, row.stamp))
+        });
+        let sealed = std::mem::take(&mut self.sealed).into_iter().map(|row| (row.key, row.space, row.tier, row.stamp));
+        let doubtful = plain.chain(sealed).filter_map(|(key, (name, backend), tier, stamp)| {
+            let range = state.range_of(key_hash(state.hash_seed, state.namespace_id(&name)?, &key));
+            let namespace = match tier {
+                Tier::Dirty => journal_folder(&name, backend),
+                tier => stores.folder(&name, backend, tier != Tier::Backend),
+            };
+            ranges.contains_key(&range).then_some((RowKey { namespace, key }, stamp))
+        });
+        set_aside(store, (stores.name(store), ranges.len()), &doubtful.collect::<Vec<_>>()).await;
     }
 
     /// Restores the valid rows of `ranges`, in which this node is the only member, and discards those that it cannot
@@ -302,13 +335,14 @@ mod tests {
         // Make the disk unreadable by putting a plain file in the place of each of the file backend's 256 subfolders.
         let paths: Vec<_> = (0..256).map(|number| folder.path().join(format!("{number:02x}"))).collect();
         paths.iter().for_each(|path| fs::write(path, "in the way").unwrap());
-        let why = LeftoverRows::read(&stores).await.unwrap_err();
+        let mut progress = Progress::default();
+        let why = LeftoverRows::read(&stores, &mut progress).await.unwrap_err();
         assert!(why.contains("`file`") && why.contains("repair"), "{why}");
         let repair = async {
             tokio::time::sleep(READ_RETRY_MAX / 2).await;
             paths.iter().for_each(|path| fs::remove_file(path).unwrap());
         };
-        let (read, ()) = tokio::join!(LeftoverRows::read(&stores), repair);
+        let (read, ()) = tokio::join!(LeftoverRows::read(&stores, &mut progress), repair);
         assert!(read.unwrap().is_empty());
     }
 }

@@ -12,7 +12,7 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `ledger` → `leftover_rows` → `startup` →
+//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `ledger` → `progress` → `leftover_rows` → `startup` →
 //! `sweep` → `token` → `watchdog`.
 
 mod checkpoint;
@@ -22,6 +22,7 @@ mod interrupted;
 mod key;
 mod ledger;
 mod leftover_rows;
+mod progress;
 mod repair;
 mod replicas;
 mod startup;
@@ -36,6 +37,7 @@ pub(crate) use self::{
     key::LocalKey,
     ledger::{Disks, note_tiers},
     leftover_rows::LeftoverRows,
+    progress::Progress,
     replicas::{SettleCalls, ready, serve, settled},
     write::{row_of, write},
 };

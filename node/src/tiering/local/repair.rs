@@ -23,18 +23,17 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const ROWS_MAX: usize = 32;
 
 pub(super) async fn run(tiering: &Tiering) {
-    let of_store = |store: &Store| store.driver().damaged() + store.driver().setbacks() + store.disk.missing_rows();
-    let signs = || tiering.stores.disks().map(of_store).sum::<u64>();
-    let (mut handled, mut next_scrub) = (0, Instant::now());
+    let signs = || tiering.stores.disks().map(|store| store.disk.signs(store.driver())).collect::<Vec<_>>();
+    let (mut scrubbed, mut next_scrub) = (vec![0; signs().len()], Instant::now());
     tiering.base.wait_until_applied(1).await;
     loop {
         sleep(POLL_INTERVAL).await;
         let Some(engine) = tiering.engine() else { continue };
         let (began, seen) = (Instant::now(), signs());
-        if seen > handled && began >= next_scrub {
+        if seen != scrubbed && began >= next_scrub {
             if let Some(rows) = scrub(tiering, engine).await {
                 // The damaged rows that a scrub finds are signs too, so another scrub checks the repair.
-                handled = seen;
+                scrubbed = seen;
                 if rows > 0 {
                     tracing::warn!(
                         rows,
@@ -44,7 +43,9 @@ pub(super) async fn run(tiering: &Tiering) {
             }
             next_scrub = Instant::now() + began.elapsed() * PAUSE_FACTOR;
         }
-        fetch_missing_values(tiering, engine).await;
+        if fetch_missing_values(tiering, engine).await {
+            tiering.stores.disks().zip(&scrubbed).for_each(|(store, signs)| store.disk.set_repaired(*signs));
+        }
     }
 }
 
@@ -92,12 +93,12 @@ async fn check(tiering: &Tiering, engine: &Engine, store: &Store, records: &[(Re
     Some(missing)
 }
 
-/// Writes the rows of the records that have no value on this node. Those that fail are tried again at the next poll.
-async fn fetch_missing_values(tiering: &Tiering, engine: &Engine) {
-    let mut after = None;
+/// Writes the rows of the records that have no value on this node. Returns false if some must be tried again.
+async fn fetch_missing_values(tiering: &Tiering, engine: &Engine) -> bool {
+    let (mut after, mut is_complete) = (None, true);
     loop {
         let locations = engine.valueless_locations(after, ROWS_MAX);
-        let Some(last) = locations.last() else { return };
+        let Some(last) = locations.last() else { return is_complete };
         after = Some(*last);
         let now = tiering.base.clock.now();
         let mut records: Vec<_> = locations.into_iter().flat_map(|location| engine.valueless(location, now)).collect();
@@ -105,6 +106,7 @@ async fn fetch_missing_values(tiering: &Tiering, engine: &Engine) {
         records.retain(|record| engine.is_committed(record.location));
         let deadline = Deadline::after(CALL_TIMEOUT);
         let results = join_all(records.iter().map(|record| write_valueless(tiering, engine, record, deadline))).await;
+        is_complete &= results.iter().all(|result| matches!(result, Ok(()) | Err(Fault::ValueLost)));
         for (record, _) in records.iter().zip(results).filter(|(_, result)| *result == Err(Fault::ValueLost)) {
             // A read at the primary removes the item.
             let key = LocalKey { tiering, engine, location: record.location, key: record.block.key() };

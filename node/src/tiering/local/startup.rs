@@ -14,13 +14,26 @@ impl Tiering {
     /// # Errors
     /// A disk cannot be read; the message tells the operator what to do.
     pub(crate) async fn read_disks(&self, discards_unreadable: bool) -> Result<(), String> {
-        let leftovers = LeftoverRows::read(&self.stores).await?;
+        let leftovers = LeftoverRows::read(&self.stores, &mut *self.progress.lock().await).await?;
         let mut sealed: Vec<_> = leftovers.iter().flat_map(|disk| disk.sealed.clone()).collect();
         describe(sealed.iter()).into_iter().for_each(|missing| tracing::warn!("{missing}"));
         if discards_unreadable {
             sealed = Vec::new();
         }
-        if !leftovers.iter().all(LeftoverRows::is_empty) {
+        for name in leftovers.iter().filter_map(|disk| disk.outdated) {
+            tracing::warn!(
+                "the store `{name}` on this node's disk has vanished or gone back in time, so the node relies on other replicas"
+            );
+            self.stores
+                .disks()
+                .filter(|store| self.stores.name(store) == name)
+                .for_each(|store| store.disk.note_missing_row());
+        }
+        let is_doubtful = self.stores.disks().any(|store| !store.disk.is_whole(store.driver()));
+        if is_doubtful {
+            self.base.control.doubt_rows();
+        }
+        if is_doubtful || !leftovers.iter().all(LeftoverRows::is_empty) {
             self.base.control.protect_rows(move |state, ranges| check_keys(&sealed, state, ranges));
         }
         *self.leftovers.lock() = leftovers;

@@ -16,17 +16,27 @@ const RENEWAL_MAX: Duration = Duration::from_secs(10);
 const LAST_RENEWAL_MAX: Duration = Duration::from_secs(2);
 
 impl Tiering {
-    /// Renews the token periodically while rows change.
+    /// Renews the token and the stores' progress rows periodically while rows change.
     pub(crate) async fn keep_renewing_token(&self) {
         while self.stores.disks().next().is_some() {
             let seconds = self.base.control.state().candidates().len().max(INTERVAL_MIN_S);
             tokio::time::sleep(Duration::from_secs(seconds as u64)).await;
             self.renew_token(RENEWAL_MAX).await;
+            let mut progress = self.progress.lock().await;
+            progress.record().await;
+            progress.advance(self).await;
         }
     }
 
     /// Renews the token of a stopping node that has written its last row, unless the cluster has no leader.
     pub(crate) async fn renew_last_token(&self) {
+        let recording = async {
+            let mut progress = self.progress.lock().await;
+            progress.advance(self).await;
+            progress.record().await;
+        };
+        // A sick disk must not delay the stop.
+        drop(tokio::time::timeout(LAST_RENEWAL_MAX, recording).await);
         if self.base.control.status().leader.is_some() {
             self.renew_token(LAST_RENEWAL_MAX).await;
         }

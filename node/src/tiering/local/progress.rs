@@ -1,0 +1,122 @@
+//! Notices a store that has vanished or gone back in time while its node was down (rule R9).
+//!
+//! A store whose rows have changed gets a new *progress row*, and a file in the data folder later records that row's stamp. So
+//! an intact store is never behind the file, even in snapshots of several volumes that are a few seconds apart. Older releases
+//! change neither.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use ringhold_backends::{Error, Put, Row, RowKey, Stamp};
+use ringhold_model::Epoch;
+use ringhold_rpc::Deadline;
+use serde_json::value::RawValue;
+
+use super::ledger::envelope;
+use crate::tiering::{Store, Stores, Tiering};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const ROWS_MAX: usize = 256;
+
+/// The text of a progress row's stamp, for each store that has had one.
+type Marks = BTreeMap<String, String>;
+
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// A simulated node has no file.
+    file: Option<PathBuf>,
+    /// The content of the file.
+    recorded: Marks,
+    /// The stamps of the newest progress rows.
+    written: Marks,
+    /// Each store's count of changes at its newest progress row. It is `None` for an outdated store, which needs a new row anyway.
+    changes: BTreeMap<String, Option<u64>>,
+}
+
+impl Progress {
+    /// Reads the file in the data folder. A damaged one proves nothing. Blocking.
+    pub(crate) fn open(folder: &Path) -> Self {
+        let file = folder.join("stores.progress");
+        let recorded: Marks =
+            fs::read(&file).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+        Self { file: Some(file), written: recorded.clone(), recorded, changes: BTreeMap::new() }
+    }
+
+    /// Returns whether a store is behind the file.
+    pub(super) async fn is_outdated(&mut self, stores: &Stores, store: &Store) -> Result<bool, Error> {
+        let name = stores.name(store);
+        let Some(recorded) = self.recorded.get(name).and_then(|text| Stamp::from_text(text)) else { return Ok(false) };
+        let (damaged, found) = (store.driver().damaged(), store.get(&[key()], Deadline::after(CALL_TIMEOUT)).await?);
+        let is_outdated = match found.into_iter().flatten().find_map(|body| Stamp::of(&body)) {
+            Some(found) => found.is_older_than(recorded),
+            // One damaged row says nothing about the age of the others.
+            None => store.driver().damaged() == damaged,
+        };
+        self.changes.insert(name.to_owned(), (!is_outdated).then_some(0));
+        Ok(is_outdated)
+    }
+
+    /// Gives each store that has changed a new progress row, unless it still lacks rows.
+    pub(super) async fn advance(&mut self, tiering: &Tiering) {
+        let Some(run) = tiering.base.control.incarnation().filter(|_| self.file.is_some()) else { return };
+        for store in tiering.stores.disks().filter(|store| store.disk.is_whole(store.driver())) {
+            let (name, changes) = (tiering.stores.name(store), Some(store.changes()));
+            if self.changes.get(name).copied().unwrap_or(Some(0)) == changes {
+                continue;
+            }
+            let stamp =
+                Stamp { cluster: tiering.base.control.cluster_id(), number: tiering.stores.next_stamp(Epoch(run.0)) };
+            let Ok(body) = envelope(stamp, RawValue::TRUE).to_body() else { continue };
+            let (rows, driver) = ([Row { key: key(), stamp, ttl_ms: None, body }], store.driver());
+            let put = tokio::time::timeout(CALL_TIMEOUT, driver.put(&rows)).await;
+            if put.is_ok_and(|put| put.is_ok_and(|put| put == [Put::Stored])) {
+                self.written.insert(name.to_owned(), stamp.to_text());
+                self.changes.insert(name.to_owned(), changes);
+            }
+        }
+    }
+
+    /// Records the newest progress rows in the file. After a failure, the file is merely further behind.
+    pub(super) async fn record(&mut self) {
+        let Some(file) = self.file.clone().filter(|_| self.written != self.recorded) else { return };
+        let marks = self.written.clone();
+        let saving = tokio::task::spawn_blocking(move || save(&file, &marks));
+        if matches!(tokio::time::timeout(CALL_TIMEOUT, saving).await, Ok(Ok(Ok(())))) {
+            self.recorded.clone_from(&self.written);
+        }
+    }
+}
+
+/// Moves rows of an outdated store into a copy of it, and reports that `ranges` ranges have no intact replica.
+pub(super) async fn set_aside(store: &Store, (name, ranges): (&str, usize), rows: &[(RowKey, Stamp)]) {
+    let fate = match rows.is_empty() {
+        true => "it has no rows of them".to_owned(),
+        false => match store.driver().keep_copy().await {
+            Ok(copy) => format!("its {} rows of them are not served, and are kept in {}", rows.len(), copy.display()),
+            Err(error) => format!("its {} rows of them are deleted, because no copy can be made: {error}", rows.len()),
+        },
+    };
+    tracing::error!(
+        "the store `{name}` has vanished or gone back in time, and {ranges} ranges have no other replica; {fate}"
+    );
+    for rows in rows.chunks(ROWS_MAX) {
+        // The sweep after the start deletes whatever is left.
+        drop(store.delete_unchanged(rows, Deadline::after(CALL_TIMEOUT)).await);
+    }
+}
+
+fn key() -> RowKey {
+    RowKey { namespace: "".into(), key: "progress".into() }
+}
+
+fn save(file: &Path, marks: &Marks) -> io::Result<()> {
+    let partial = file.with_extension("progress.tmp");
+    fs::write(&partial, serde_json::to_vec(marks)?)?;
+    File::open(&partial)?.sync_all()?;
+    fs::rename(partial, file)
+}
