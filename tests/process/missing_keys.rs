@@ -1,6 +1,6 @@
 //! Tests of restarts of all nodes without an encryption key that stored items need.
 
-use ringhold_harness::{fleet::Fleet, server::Server};
+use ringhold_harness::{disk::Disk, fleet::Fleet, server::Server};
 use serde_json::json;
 
 use crate::{
@@ -106,6 +106,24 @@ async fn more_write_through_items_than_fit_in_memory_outlast_a_missing_key() {
     assert_eq!(wait_listed(&api, "redis").await, 40);
     restart_with(&mut fleet, &["2", "1"]).await;
     assert_eq!(stored(&api, "redis").await, 40);
+}
+
+#[tokio::test]
+async fn rows_of_cleared_items_need_no_key() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), keys(&["1"]));
+    let disk = Disk::several(folder.path(), 1).remove(0);
+    let variables = disk.environment();
+    let mut environment = vec![(KEY, key.as_str()), ("ONLY_PATHS_WITH", "/cache/")];
+    environment.extend(variables.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let mut fleet = start_encrypted(1, &environment, "file").await;
+    store(&fleet.api(), "file", 600).await;
+    // The removal of the rows hangs after its first batch.
+    disk.set_stalled(true);
+    fleet.api().post("/api/cache/clear?backend=file", &json!({})).await.ok();
+    fleet.members[0].environment.push(("ONLY_PATHS_WITH".into(), "no such path".into()));
+    restart_with(&mut fleet, &["2"]).await;
+    assert!(fleet.log(0).contains("missing encryption key"), "the rows were still on the disk");
+    assert_eq!(stored(&fleet.api(), "file").await, 0);
 }
 
 #[tokio::test]

@@ -16,6 +16,8 @@ use super::packed;
 const HEAD: &[u8; 8] = b"{\"ver\":\"";
 /// The prefix of a sealed row, before its stamp.
 pub const SEALED_HEAD: &[u8] = b"sealed1:";
+/// The prefix of a sealed row that has its namespace's id and its generation after the stamp.
+pub const DATED_HEAD: &[u8] = b"sealed2:";
 /// Number of hexadecimal digits in a stamp's text form.
 pub const STAMP_DIGITS: usize = 48;
 /// Length of a row's prefix and stamp together, in bytes.
@@ -142,7 +144,7 @@ impl Stamp {
     /// Reads the stamp from a row in any encoding. Returns `None` if the bytes are not a row.
     pub fn of(body: &[u8]) -> Option<Self> {
         let (head, rest) = body.split_first_chunk()?;
-        let is_row = head == HEAD || head == SEALED_HEAD || packed::is_head(head);
+        let is_row = head == HEAD || head == SEALED_HEAD || head == DATED_HEAD || packed::is_head(head);
         let text = rest.get(..STAMP_DIGITS).filter(|_| is_row)?;
         Self::from_text(std::str::from_utf8(text).ok()?)
     }

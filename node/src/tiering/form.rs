@@ -7,6 +7,7 @@
 //! {"ver":"   stamp 48   ",…}                 JSON
 //! 8? a3 ver da 00 30   stamp 48   …          MessagePack
 //! sealed1:   stamp 48   sealed bytes         either of the above, compressed or encrypted as a whole
+//! sealed2:   stamp 48   namespace id 8   generation 8   sealed bytes      the same, encrypted on a node's own disk
 //! ```
 
 use std::{borrow::Cow, collections::HashMap, fmt, str::FromStr, sync::Arc};
@@ -16,13 +17,14 @@ use bytes::Bytes;
 use ringhold_backends::{
     error::Error,
     packed::{is_head, packed, unpacked},
-    row::{HEAD_BYTES, Row, RowKey, SEALED_HEAD},
+    row::{DATED_HEAD, Envelope, HEAD_BYTES, Row, RowKey, SEALED_HEAD},
 };
 use ringhold_engine::{
     Engine, Sealing,
     seal::{AssociatedData, Sealer, Unsealable, Wants, key_fingerprint},
 };
 use ringhold_model::{
+    FeatureLevel, Generation, NamespaceId,
     cluster::{ClusterState, Namespace},
     config::{Backend, UnknownWord},
 };
@@ -68,6 +70,8 @@ struct Sealings {
     /// The settings for rows whose namespace is unknown. Compression and encryption are each on if any config enables
     /// them.
     fallback: Wants,
+    /// Whether the feature level allows rows that name their generation.
+    are_dated: bool,
 }
 
 impl RowCodec {
@@ -94,7 +98,12 @@ impl RowCodec {
             let plain = ((backend, record.name.as_str().into()), sealing.clone());
             Some([plain, ((backend, separate_folder(&record.name, backend).into()), sealing)])
         };
-        self.sealings.store(Arc::new(Sealings { by_space: spaces.filter_map(sealing).flatten().collect(), fallback }));
+        let by_space = spaces.filter_map(sealing).flatten().collect();
+        self.sealings.store(Arc::new(Sealings {
+            by_space,
+            fallback,
+            are_dated: state.level >= FeatureLevel::CHECKED_ROWS,
+        }));
     }
 
     /// Encodes rows for the backend. Rows that need encryption while no key is configured are left out, and returned as
@@ -136,9 +145,15 @@ impl RowCodec {
         if let Some(sealing) = sealing {
             sealing.note(body.len(), sealed.len());
         }
-        Ok(match sealed {
-            Cow::Borrowed(_) => body,
-            Cow::Owned(sealed) => [SEALED_HEAD, stamp.as_bytes(), &sealed].concat().into(),
+        let Cow::Owned(sealed) = sealed else { return Ok(body) };
+        let home = || serde_json::from_slice::<Envelope<'_>>(&row.body).ok()?.home;
+        // Only the rows on a node's own disk name a membership.
+        Ok(match (wants.encryption && sealings.are_dated).then(home).flatten().filter(|home| home.since.0 != 0) {
+            Some(home) => {
+                let date = [home.namespace.0, home.generation.0].map(u64::to_be_bytes);
+                [DATED_HEAD, stamp.as_bytes(), date.as_flattened(), &sealed].concat().into()
+            }
+            None => [SEALED_HEAD, stamp.as_bytes(), &sealed].concat().into(),
         })
     }
 
@@ -147,12 +162,10 @@ impl RowCodec {
     /// # Errors
     /// `Unreadable` if a sealed row is truncated or cannot be opened.
     pub(crate) fn decode(&self, key: &RowKey, body: Bytes) -> Result<Bytes, Error> {
-        if !body.starts_with(SEALED_HEAD) {
-            return Ok(as_json(body));
-        }
+        let Some(sealed_at) = sealed_at(&body) else { return Ok(as_json(body)) };
         let damaged = || Error::Unreadable("the row is cut off".into());
-        let (head, sealed) = body.split_at_checked(HEAD_BYTES).ok_or_else(damaged)?;
-        let stamp = std::str::from_utf8(&head[SEALED_HEAD.len()..]).map_err(|_| damaged())?;
+        let (head, sealed) = body.split_at_checked(sealed_at).ok_or_else(damaged)?;
+        let stamp = std::str::from_utf8(&head[SEALED_HEAD.len()..HEAD_BYTES]).map_err(|_| damaged())?;
         let opened =
             self.sealer.open(sealed, associated_data(stamp, key)).map_err(|why| Error::Unreadable(why.to_string()))?;
         Ok(as_json(opened.into()))
@@ -172,7 +185,20 @@ impl fmt::Debug for RowCodec {
 
 /// Returns the fingerprint of the key that encrypted a stored row, or `None` if the row is not encrypted.
 pub(super) fn row_fingerprint(body: &[u8]) -> Option<u32> {
-    key_fingerprint(body.get(HEAD_BYTES..).filter(|_| body.starts_with(SEALED_HEAD))?)
+    key_fingerprint(body.get(sealed_at(body)?..)?)
+}
+
+/// Returns the namespace and the generation that an encrypted row was written in, if it shows them.
+pub(super) fn row_generation(body: &[u8]) -> Option<(NamespaceId, Generation)> {
+    let (namespace, rest) = body.get(HEAD_BYTES..).filter(|_| body.starts_with(DATED_HEAD))?.split_first_chunk()?;
+    let namespace = NamespaceId(u64::from_be_bytes(*namespace));
+    Some((namespace, Generation(u64::from_be_bytes(*rest.first_chunk()?))))
+}
+
+/// Returns the offset of a row's sealed bytes, or `None` if it is not sealed.
+fn sealed_at(body: &[u8]) -> Option<usize> {
+    let dated = body.starts_with(DATED_HEAD).then_some(HEAD_BYTES + 2 * size_of::<u64>());
+    dated.or(body.starts_with(SEALED_HEAD).then_some(HEAD_BYTES))
 }
 
 fn associated_data<'a>(stamp: &'a str, key: &'a RowKey) -> AssociatedData<'a> {
@@ -201,7 +227,7 @@ mod tests {
     fn codec(format: Format, wants: Wants) -> RowCodec {
         let keys = Keys::parse(&"07".repeat(32)).unwrap();
         let codec = RowCodec::new(format, Arc::new(Sealer::new(&Settings { keys, threshold: 10 }).unwrap()));
-        codec.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), fallback: wants }));
+        codec.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), fallback: wants, are_dated: true }));
         codec
     }
 
@@ -220,6 +246,19 @@ mod tests {
         let envelope: Envelope<'_> = serde_json::from_slice(body).unwrap();
         assert_eq!(envelope.value.get(), VALUE);
         format!("{envelope:?}")
+    }
+
+    #[test]
+    fn an_encrypted_row_on_a_disk_shows_its_generation() {
+        let codec = codec(Format::Json, Wants { compression: false, encryption: true });
+        for (since, shown) in [(5, Some((NamespaceId(3), Generation(9)))), (0, None)] {
+            let home = format!(r#""home":{{"namespace":3,"generation":9,"since":{since}}},"tags""#);
+            let row = Row { body: String::from_utf8_lossy(&row().body).replace(r#""tags""#, &home).into(), ..row() };
+            let body = codec.encode(Backend::File, std::slice::from_ref(&row)).0[0].body.clone();
+            assert_eq!((row_generation(&body), Stamp::of(&body)), (shown, Some(row.stamp)));
+            assert!(row_fingerprint(&body).is_some());
+            assert_eq!(codec.decode(&row.key, body), Ok(row.body));
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ringhold_backends::{Envelope, Error, Home, RowKey, Stamp, row::is_tombstone};
 use ringhold_engine::{Engine, Outcome, RecordLocation, STUB_BYTES};
 use ringhold_model::{
-    Epoch, RangeId,
+    Epoch, Generation, NamespaceId, RangeId,
     cluster::ClusterState,
     config::Backend,
     key::key_hash,
@@ -25,7 +25,7 @@ use super::{
 };
 use crate::tiering::{
     Store, Stores, Tiering,
-    form::{is_corrupt, row_fingerprint},
+    form::{is_corrupt, row_fingerprint, row_generation},
     journal_folder,
     row_record::record_of,
 };
@@ -69,12 +69,17 @@ pub(super) struct SealedRow {
     stamp: Stamp,
     /// The fingerprint of the encryption key.
     pub(super) fingerprint: u32,
+    /// The namespace and generation, unless an older release wrote the row.
+    generation: Option<(NamespaceId, Generation)>,
 }
 
 impl SealedRow {
-    /// Returns the location of the row's item, unless the row belongs to another cluster or its namespace is gone.
+    /// Returns the location of the row's item, unless the row belongs to another cluster, or its namespace is gone or was cleared.
     pub(super) fn location(&self, state: &ClusterState) -> Option<RecordLocation> {
         let namespace = state.namespace_id(&self.space.0).filter(|_| self.stamp.cluster == state.cluster)?;
+        if self.generation.is_some_and(|own| own != (namespace, state.generation(namespace, self.space.1))) {
+            return None;
+        }
         Some(RecordLocation { namespace, backend: self.space.1, hash: key_hash(state.hash_seed, namespace, &self.key) })
     }
 }
@@ -169,8 +174,9 @@ impl LeftoverRows {
                 if !sealed.is_empty() {
                     let bodies = store.get_encoded(&sealed, Deadline::after(CALL_TIMEOUT)).await?;
                     self.sealed.extend(sealed.into_iter().zip(bodies).filter_map(|(RowKey { key, .. }, body)| {
-                        let (stamp, fingerprint) = (Stamp::of(body.as_ref()?)?, row_fingerprint(&body?)?);
-                        Some(SealedRow { space: space.clone(), key, tier, stamp, fingerprint })
+                        let (stamp, fingerprint) = (Stamp::of(body.as_ref()?)?, row_fingerprint(body.as_ref()?)?);
+                        let generation = row_generation(&body?);
+                        Some(SealedRow { space: space.clone(), key, tier, stamp, fingerprint, generation })
                     }));
                 }
             }
