@@ -80,6 +80,19 @@ async fn a_late_node_costs_no_item_and_its_rows_stay_void() {
 }
 
 #[tokio::test]
+async fn the_late_node_can_be_removed_while_the_others_wait_for_it() {
+    let mut fleet = start(3, &[WRITE_THROUGH]).await;
+    let (api, late) = (fleet.api(), fleet.id(2).await);
+    store(&api, "memory", 200).await;
+    keep_waiting_for_one(&mut fleet).await;
+    let status = cli(&fleet, "cluster status");
+    assert_eq!(status.matches(&format!("waiting for node {late}")).count(), 2, "{status}");
+    assert_eq!(status.matches("cluster remove").count(), 1, "{status}");
+    let said = cli(&fleet, &format!("cluster remove {late}"));
+    assert_eq!(wait_listed(&api, "memory").await, 200, "{said}");
+}
+
+#[tokio::test]
 async fn a_removal_in_maintenance_mode_excludes_an_absent_member_only_if_it_has_rows() {
     let mut fleet = start(3, &[]).await;
     let (api, plain) = (fleet.api(), fleet.api().in_namespace("plain"));

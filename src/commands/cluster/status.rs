@@ -102,7 +102,13 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
          The ranges are counted as this router sees them")));
     let down =
         status.nodes.iter().filter(|node| node.state == "down" && !is_refused(node) && !cut_off.contains(&node.id));
-    lines.extend(down.map(|Node { id, membership, .. }| match status.leader {
+    let (starting, down): (Vec<_>, Vec<_>) = down.partition(|node| status.starting.contains(&node.id));
+    let late = down.iter().map(|node| format!("node {}", node.id)).collect::<Vec<_>>().join(" and ");
+    lines.extend(starting.iter().map(|Node { id, .. }| match late.is_empty() {
+        true => format!("start   node {id} is running, but does not serve yet; if that lasts, read its log"),
+        false => format!("start   node {id} is running, but does not serve yet; it may be waiting for {late}"),
+    }));
+    lines.extend(down.into_iter().map(|Node { id, membership, .. }| match status.leader {
         Some(_) if membership == "joining" => format!(
             "down    node {id} is joining and does not respond yet; if that lasts, start it again, or `ringhold cluster remove {id}`"
         ),

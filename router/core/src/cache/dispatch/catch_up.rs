@@ -41,7 +41,9 @@ impl Dispatcher {
                 if !polled.missing.is_empty() {
                     return Err(Failure::not_applied(Reason::Unavailable));
                 }
-                if asked.is_empty() && !polled.responses.iter().any(|progress| progress.has_lease) {
+                // Nodes that wait for a late member do not respond. The leader has then confirmed that none has a lease.
+                let are_all_waiting = polled.responses.is_empty() && !nodes.is_empty();
+                if asked.is_empty() && !are_all_waiting && !polled.responses.iter().any(|progress| progress.has_lease) {
                     pause_for_election(Reason::NoLease, deadline).await?;
                     continue;
                 }

@@ -91,7 +91,7 @@ export function findAlerts(health, cluster, stats) {
  * @returns {Alert[]}
  */
 function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, ...optional }) {
-  const { refused_nodes: refused = [], unreachable_from_router: cutOff = [] } = optional;
+  const { refused_nodes: refused = [], unreachable_from_router: cutOff = [], starting = [] } = optional;
   const share = (/** @type {number} */ part) => `${count(part)} of ${many(ranges.total, 'range')}`;
   const remaining = transfers.eta_seconds ? `, which will take about ${duration(transfers.eta_seconds)}` : '';
   /** @type {Array<Alert | false>} */
@@ -104,13 +104,20 @@ function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, 
     ...nodes.map(
       (/** @type {import('./cluster.js').ClusterNode} */ node) =>
         !node.is_alive &&
-        !cutOff.includes(node.id) && {
+        !cutOff.includes(node.id) &&
+        !starting.includes(node.id) && {
           // It matters less once the other nodes have replaced its replicas.
           severity: ranges.under_replicated > 0 ? 'critical' : 'warning',
           title: `Node ${node.id} is down`,
           detail: `It does not respond at ${node.addresses.rpc}. Restart it, or remove it if it will never return.`,
         },
     ),
+    ...starting.map((/** @type {number} */ id) => ({
+      severity: 'warning',
+      title: `Node ${id} is running, but does not serve`,
+      detail:
+        'It may be starting, waiting for a late node, or set aside for its disk. If that lasts, run ringhold doctor.',
+    })),
     ...cutOff.map((/** @type {number} */ id) => ({
       severity: 'critical',
       title: `Node ${id} is unreachable from this router`,

@@ -1,4 +1,5 @@
-//! Adds the links to the cluster status, and tells a node that is down from one that only this router cannot reach.
+//! Adds the links to the cluster status, and tells a node that is down from one that is starting, or that only this router
+//! cannot reach.
 
 use ringhold_model::{NodeId, wire::LinkReport};
 
@@ -19,6 +20,9 @@ impl ClusterResponse {
                 && elsewhere.any(|(_, link)| link.silent_ms + LEAD_MIN_MS < here.silent_ms)
         };
         self.unreachable_from_router = own.iter().filter(is_cut_off).map(|link| link.node.0).collect();
+        let responds = |id: &u64| reports.iter().any(|(node, links)| node.0 == *id && links.is_some());
+        let down = self.nodes.iter().filter(|node| node.state == "down").map(|node| node.id);
+        self.starting = down.filter(responds).collect();
         let row = |(from, link): (Option<u64>, &LinkReport)| ClusterLink {
             from,
             to: link.node.0,

@@ -73,6 +73,7 @@ impl ClusterResponse {
             refused_nodes: Vec::new(),
             links: Vec::new(),
             unreachable_from_router: Vec::new(),
+            starting: Vec::new(),
         }
     }
 

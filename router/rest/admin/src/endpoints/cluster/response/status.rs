@@ -55,6 +55,10 @@ pub struct ClusterResponse {
     /// The ids of the nodes that this router cannot reach although another node can. Their `state` is `down` too.
     #[serde(default)]
     pub unreachable_from_router: Vec<u64>,
+    /// The ids of the nodes whose processes respond but serve nothing yet, as when they wait for a late node. Their `state` is `down`
+    /// too.
+    #[serde(default)]
+    pub starting: Vec<u64>,
 }
 
 /// A link, as its sender measures it with one probe per second.
