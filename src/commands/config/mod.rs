@@ -57,7 +57,9 @@ async fn export(file: Option<&path::Path>, syntax: Option<Syntax>, client: &Clie
     let document: String =
         serde_json::from_str(response.field("document")?.get()).context("the document is not text")?;
     let Some(file) = file else { return print(&document) };
-    fs::write(file, document).with_context(|| format!("{} cannot be written", file.display()))?;
+    // A pipe or a terminal cannot be synced.
+    let sync = |()| if file.is_file() { fs::File::open(file)?.sync_all() } else { Ok(()) };
+    fs::write(file, document).and_then(sync).with_context(|| format!("{} cannot be written", file.display()))?;
     print_note(&format!("Wrote revision {} to {}.", response.field("revision")?, file.display()));
     Ok(())
 }
