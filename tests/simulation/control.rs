@@ -9,8 +9,8 @@ use std::{
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{
     NodeId,
-    cluster::{Addresses, ClusterState, Command, Reply, Seed, SettingsPatch},
-    config::{Backend, CacheConfig, ReadFrom},
+    cluster::{Addresses, ClusterState, Command, Field, Reply, Seed, SettingsPatch},
+    config::{Backend, CacheConfig, ReadFrom, WriteBehindAck},
 };
 use ringhold_raft::{
     Compaction, Founding,
@@ -190,6 +190,18 @@ impl World {
         assert!(is_done(&self.state()), "the cluster did not form within {FORMED_MAX_MS} ms");
     }
 
+    /// Sets `write_behind_ack=memory` for the items' namespace, and waits until that is applied.
+    pub(crate) fn acknowledge_from_memory(&mut self) {
+        while self.state().memory_acks.is_empty() {
+            assert!(now_ms() < 2 * FORMED_MAX_MS, "write_behind_ack was not set");
+            if now_ms().is_multiple_of(RETRY_MS) {
+                let memory = [(Field::WriteBehindAck, Some(WriteBehindAck::Memory as u64))];
+                self.submit(Command::patch(self.work.items, Backend::Memory, &memory));
+            }
+            self.step();
+        }
+    }
+
     /// Sets `read_from=nearest` for all namespaces, and waits until that is applied.
     pub(crate) fn read_from_nearest(&mut self) {
         while self.state().nearest_reads.len() < self.state().namespaces.len() {
@@ -198,7 +210,7 @@ impl World {
                 self.submit(Command::patch(
                     namespace,
                     Backend::Memory,
-                    &[(ringhold_model::cluster::Field::ReadFrom, Some(ReadFrom::Nearest as u64))],
+                    &[(Field::ReadFrom, Some(ReadFrom::Nearest as u64))],
                 ));
             }
             self.step();

@@ -9,6 +9,7 @@ mod overlap;
 mod power_cut;
 mod removal;
 mod slow;
+mod stores;
 mod stranded;
 mod zones;
 
@@ -65,6 +66,11 @@ enum Ending {
     /// Sets a host's wall clock ahead by this many milliseconds.
     SetClock(HostId, i64),
     ChangeLeader,
+    /// Ends the sickness of the store of the node at this index, or of the shared store.
+    Recover(Option<usize>),
+    CutPower,
+    /// Keeps the next fault from beginning earlier.
+    Wait,
     /// Restarts the node at index `at`, and blocks messages from `unheard` to it until `until_ms`.
     Restart {
         at: usize,
@@ -186,7 +192,9 @@ impl Director {
                     world.start_node(at);
                 }
                 Ending::SetClock(host, ahead_ms) => world.hosts.set_wall_ahead_ms(host, ahead_ms),
-                Ending::Start(_) => {}
+                Ending::Recover(at) => at.map_or(&world.shared_store, |at| &world.nodes[at].rows).recover(),
+                Ending::CutPower if !all => self.crash_all(world),
+                Ending::Start(_) | Ending::Wait | Ending::CutPower => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
                 Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) | Ending::Stop(_) if all => {}
                 Ending::Stop(at) => self.stop(world, at),
@@ -280,6 +288,8 @@ impl Director {
             Trouble::Join => self.join(world),
             Trouble::Leave => self.leave(world),
             Trouble::PowerCut => self.cut_power(world),
+            Trouble::SickDisk => self.sicken_disk(world),
+            Trouble::StoreOutage => self.interrupt_shared_store(world),
             Trouble::FullStop => self.stop_all(world),
             Trouble::Restore | Trouble::Wipe => self.replacement = Some(folders::Replacement::wanted(trouble)),
             Trouble::Exchange => (0..2).for_each(|_| self.leave(world)),

@@ -11,6 +11,7 @@ use crate::{
             Standstill, Starve, Strand, Strike, Weights,
         },
     },
+    store::Sickness,
     strike::{Step, Victim},
 };
 
@@ -90,6 +91,17 @@ fn has_trouble_of_its_own(point: FailPoint) -> bool {
     )
 }
 
+/// Returns the scenario for a fail point that concerns rows. The nodes are full in all of them.
+fn of_rows(seed: u64, point: FailPoint) -> Scenario {
+    let (number, trouble, sicknesses) = match point {
+        DropUnwrittenValues => (7, Trouble::PowerCut, vec![Sickness::DamagesRows]),
+        ConfirmRefusedRows => (0, Trouble::SickDisk, vec![Sickness::IsFull]),
+        TrustDamagedRows => (0, Trouble::SickDisk, vec![Sickness::DamagesRows]),
+        _ => (1, Trouble::StoreOutage, vec![Sickness::Fails]),
+    };
+    Scenario { troubles: [trouble].into(), sicknesses, ..Scenario::sick_stores(seed, number) }
+}
+
 fn of(seed: u64, point: FailPoint) -> Scenario {
     let mut scenario = Scenario::drawn(seed, false);
     scenario.replication_factor = scenario.replication_factor.max(2);
@@ -105,6 +117,7 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
         // Crash point 0 is just before a node stores the leader's snapshot.
         _ if point == PurgeBeforeSnapshot => return Scenario::crash_points(seed, 0),
         _ if point == LeaveToAbsentMembers => return Scenario::stored(seed, 0),
+        rule if rule.starts_with('R') => return of_rows(seed, point),
         _ if point == DemoteBeforeCommit => return Scenario::removal(seed),
         "slow" => {
             scenario = Scenario::grey(seed);

@@ -114,7 +114,7 @@ pub(crate) fn node(
     let (handle, settings, own) = (control.handle(), (chunk_bytes, persists), Box::new(machine.rows.clone()));
     let node = match storage {
         None => NodeProcess::persisting(handle, chunk_bytes, persists),
-        Some(Storage::OwnDisks) => NodeProcess::storing(handle, settings, own, None),
+        Some(Storage::OwnDisks(_)) => NodeProcess::storing(handle, settings, own, None),
         Some(Storage::Shared(_)) => NodeProcess::storing(handle, settings, Box::new(shared.clone()), Some(own)),
     };
     assert!(machine.saved.iter().all(|(_, file)| node.load(file)), "a node cannot read its own file");
@@ -132,7 +132,7 @@ async fn run_node(
     connector: Arc<dyn Connector>,
 ) {
     let cancel = CancellationToken::new();
-    node.read_disks().await.expect("a simulated store never fails");
+    node.read_disks().await.expect("a node's store works when the node starts");
     let served = serve(listener, id, control.service(), node.service());
     tokio::join!(control.run(), node.run(connector, &cancel), served);
 }

@@ -157,6 +157,12 @@ fn stored_items_survive_power_cuts() {
     all_serve(runner::STORED);
 }
 
+/// Stores that fail, stall, fill up, lose rows or damage them cost no acknowledged write, also on full nodes and in a power cut.
+#[test]
+fn stored_items_survive_sick_stores() {
+    all_serve(runner::SICK_STORES);
+}
+
 /// Retraining races with crashes, fills, catching up, clears and warm restarts. No compressed value becomes unreadable, and all
 /// nodes end up with a dictionary.
 #[test]

@@ -28,6 +28,7 @@ pub(crate) const ZONES: &str = "zones";
 pub(crate) const BARE_MAJORITY: &str = "bare-majority";
 pub(crate) const NEAREST: &str = "nearest";
 pub(crate) const STORED: &str = "stored";
+pub(crate) const SICK_STORES: &str = "sick-stores";
 pub(crate) const WARM: &str = "warm";
 pub(crate) const DICTIONARIES: &str = "dictionaries";
 pub(crate) const OPERATIONS: &str = "operations";
@@ -67,6 +68,7 @@ pub(crate) fn one_run() {
         Some(NEAREST) => Scenario::nearest(seed),
         Some(OPERATIONS) => Scenario::operations(seed, seed),
         Some(STORED) => Scenario::stored(seed, seed),
+        Some(SICK_STORES) => Scenario::sick_stores(seed, seed),
         Some(WARM) => Scenario::warm(seed),
         Some(DICTIONARIES) => Scenario::dictionaries(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),

@@ -12,7 +12,10 @@ use ringhold_node::engine::CHUNK_BYTES;
 use ringhold_raft::simulated::CrashPoint;
 
 pub(crate) use self::stored::Storage;
-use crate::strike::{Step, Victim};
+use crate::{
+    store::Sickness,
+    strike::{Step, Victim},
+};
 
 /// The default lease duration. Runs with Raft need it to tolerate slow links.
 const LEASE_MS: u64 = 1_500;
@@ -92,6 +95,10 @@ pub(crate) enum Trouble {
     Maintenance,
     /// All nodes crash at once. Only in [`Scenario::stored`].
     PowerCut,
+    /// One node's own store has one of the scenario's sicknesses.
+    SickDisk,
+    /// The shared store fails or stalls.
+    StoreOutage,
 }
 
 impl Trouble {
@@ -212,6 +219,10 @@ pub(crate) struct Scenario {
     pub(crate) persists: bool,
     /// The store of all items, or `None` if they are only in memory.
     pub(crate) storage: Option<Storage>,
+    /// The faults that [`Trouble::SickDisk`] draws from.
+    pub(crate) sicknesses: Vec<Sickness>,
+    /// Whether the items' namespace has `write_behind_ack=memory`.
+    pub(crate) acks_from_memory: bool,
     /// Whether maintenance mode is on from the beginning.
     pub(crate) is_in_maintenance: bool,
     /// Whether no range may lose its data, although clients write during the faults.
@@ -291,6 +302,8 @@ impl Scenario {
             reads_nearest: false,
             persists: false,
             storage: None,
+            sicknesses: Vec::new(),
+            acks_from_memory: false,
             is_in_maintenance: false,
             is_lossless: false,
             crash_point: None,

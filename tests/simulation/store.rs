@@ -1,10 +1,10 @@
-//! A backend whose rows survive the crashes of the nodes.
+//! A backend whose rows survive the crashes of the nodes, and which can be sick.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use ringhold_node::backend::{CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp};
+use ringhold_node::backend::{CallFuture, DiskSpace, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp};
 
 use crate::determinism::now_ms;
 
@@ -15,7 +15,29 @@ type Rows = BTreeMap<RowKey, (Row, u64)>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Store {
     rows: Arc<Mutex<Rows>>,
+    health: Arc<Mutex<Health>>,
     is_shared: bool,
+}
+
+/// The ways in which a store half works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sickness {
+    /// No call ends.
+    Stalls,
+    /// Every call fails.
+    Fails,
+    /// There is no room for new rows.
+    IsFull,
+    /// One bit of every item's value flips, once.
+    DamagesRows,
+    /// All rows vanish, once.
+    LosesRows,
+}
+
+#[derive(Debug, Default)]
+struct Health {
+    sickness: Option<Sickness>,
+    setbacks: u64,
 }
 
 impl Store {
@@ -23,11 +45,43 @@ impl Store {
         Self { is_shared: true, ..Self::default() }
     }
 
+    pub(crate) fn fall_sick(&self, sickness: Sickness) {
+        let (mut rows, mut health) = (self.rows.lock(), self.health.lock());
+        health.sickness = Some(sickness);
+        if sickness == Sickness::LosesRows {
+            rows.clear();
+            health.setbacks += 1;
+        }
+        let items = rows.values_mut().filter(|(row, _)| !row.key.namespace.is_empty());
+        for (row, _) in items.filter(|_| sickness == Sickness::DamagesRows) {
+            // The value is the row's last field.
+            let mut body = row.body.to_vec();
+            body[row.body.len() - 2] ^= 1;
+            row.body = body.into();
+        }
+    }
+
+    /// Ends the sickness. Damage that no read has found by now is reported, so that it is repaired before the next fault.
+    pub(crate) fn recover(&self) {
+        let mut health = self.health.lock();
+        health.setbacks += u64::from(health.sickness.take() == Some(Sickness::DamagesRows));
+    }
+
+    fn is(&self, sickness: Sickness) -> bool {
+        self.health.lock().sickness == Some(sickness)
+    }
+
     /// Runs `call` between two random delays, so that a crash can come before its effect, or between that and its response.
     fn call<'a, T: Send>(&'a self, call: impl FnOnce(&mut Rows) -> T + Send + 'a) -> CallFuture<'a, T> {
         let delay = || tokio::time::sleep(Duration::from_millis(rand::random_range(1..15)));
         Box::pin(async move {
             delay().await;
+            while self.is(Sickness::Stalls) {
+                delay().await;
+            }
+            if self.is(Sickness::Fails) {
+                return Err(Error::Down("input/output error".to_owned()));
+            }
             self.rows.lock().retain(|_, (_, expires_ms)| now_ms() < *expires_ms);
             let result = call(&mut self.rows.lock());
             delay().await;
@@ -92,6 +146,14 @@ impl Driver for Store {
             rows: rows.iter().map(|(key, (row, _))| (key.clone(), row.stamp)).collect(),
             next: None,
         })
+    }
+
+    fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
+        Box::pin(async { Ok(self.is(Sickness::IsFull).then(|| DiskSpace::with_free_bytes(0))) })
+    }
+
+    fn setbacks(&self) -> u64 {
+        self.health.lock().setbacks
     }
 
     fn check(&self) -> CallFuture<'_, ()> {

@@ -52,7 +52,7 @@ pub(crate) struct World {
     pub(crate) serves_since: Option<(u64, u64)>,
     /// The times of all node crashes, in order.
     pub(crate) crashes_ms: Vec<u64>,
-    shared_store: Store,
+    pub(crate) shared_store: Store,
     monitor: Monitor,
 }
 
@@ -126,6 +126,9 @@ impl World {
         (world.work.items, world.work.counters) = (namespace("default"), namespace(COUNTERS));
         if world.scenario.reads_nearest {
             world.read_from_nearest();
+        }
+        if world.scenario.acks_from_memory {
+            world.acknowledge_from_memory();
         }
         if world.scenario.is_in_maintenance {
             world.begin_maintenance();

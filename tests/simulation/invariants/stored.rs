@@ -17,6 +17,9 @@ struct Change {
     ended_ms: u64,
 }
 
+/// A write that is acknowledged from memory reaches the disks within this time.
+const UNSYNCED_MS: u64 = 1_500;
+
 pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     let mut found = Vec::new();
     for (key, history) in histories.keys.iter().enumerate() {
@@ -66,9 +69,8 @@ fn check_hit(
     // A write that was only in the journals is lost with the range's last member, and the backend's row then shows again.
     let is_behind = histories.world.scenario.storage == Some(Storage::Shared(Strategy::WriteBehind));
     let is_lost = |change: &Change| {
-        is_behind
-            && change.value.is_some()
-            && histories.losses.any_between(history.range, change.began_ms, read.ended_ms)
+        let has_lost_range = histories.losses.any_between(history.range, change.began_ms, read.ended_ms);
+        change.value.is_some() && ((is_behind && has_lost_range) || is_unsynced_at_crash(histories, change, read))
     };
     let later = changes
         .iter()
@@ -83,8 +85,15 @@ fn check_miss(
     read: &Observation,
 ) -> Option<String> {
     let writes = changes.iter().filter(|change| change.value.is_some() && change.ended_ms < read.began_ms);
+    let writes = writes.filter(|write| !is_unsynced_at_crash(histories, write, read));
     let last = writes.max_by_key(|write| write.began_ms)?;
     let is_excused = history.may_be_removed_between(last.began_ms, read.ended_ms)
         || histories.losses.any_between(history.range, last.began_ms, read.ended_ms);
     (!is_excused).then(|| format!("{last:?} is lost"))
+}
+
+/// Returns whether a crash before the read may have undone a write that was acknowledged from memory.
+fn is_unsynced_at_crash(histories: &Histories<'_>, write: &Change, read: &Observation) -> bool {
+    let window = write.began_ms..=read.ended_ms.min(write.ended_ms + UNSYNCED_MS);
+    histories.world.scenario.acks_from_memory && histories.world.crashes_ms.iter().any(|at_ms| window.contains(at_ms))
 }

@@ -68,7 +68,8 @@ pub(super) struct Histories<'a> {
 impl<'a> Histories<'a> {
     pub(super) fn new(world: &'a World, events: &'a [Event]) -> Self {
         let keys = (0..world.work.keys).map(|key| history(world, events, key)).collect();
-        let has_evictions = world.scenario.max_items > 0;
+        // The item limit costs a stored item only its cached value.
+        let has_evictions = world.scenario.max_items > 0 && world.scenario.storage.is_none();
         Self { world, events, keys, losses: &world.losses, has_evictions }
     }
 }

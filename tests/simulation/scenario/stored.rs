@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use ringhold_model::config::Strategy;
 
 use super::{Scenario, Trouble};
+use crate::store::Sickness;
 
 /// Where the items of a run are stored besides memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Storage {
-    /// They are written through to each node's own disk.
-    OwnDisks,
+    /// They are written to each node's own disk, with this strategy.
+    OwnDisks(Strategy),
     /// They are written to one server, with this strategy.
     Shared(Strategy),
 }
@@ -18,8 +19,7 @@ pub(crate) enum Storage {
 impl Storage {
     pub(crate) const fn strategy(self) -> Strategy {
         match self {
-            Self::OwnDisks => Strategy::WriteThrough,
-            Self::Shared(strategy) => strategy,
+            Self::OwnDisks(strategy) | Self::Shared(strategy) => strategy,
         }
     }
 }
@@ -30,9 +30,9 @@ impl Scenario {
     pub(crate) fn stored(seed: u64, number: u64) -> Self {
         let drawn = Self::drawn(seed, true);
         let kinds = [
-            Storage::OwnDisks,
+            Storage::OwnDisks(Strategy::WriteThrough),
             Storage::Shared(Strategy::WriteBehind),
-            Storage::OwnDisks,
+            Storage::OwnDisks(Strategy::WriteThrough),
             Storage::Shared(Strategy::WriteThrough),
         ];
         let (nodes, has_faults) = ([3, 3, 5, 3, 4][(number % 5) as usize], number % 3 == 2);
@@ -55,6 +55,35 @@ impl Scenario {
             reset_after_s: 4,
             rehome_after_s: if seed % 7 < 2 { 3 } else { 60 },
             ..drawn
+        }
+    }
+
+    /// Returns a scenario with sick stores and power cuts, in which nothing may be lost. `number` selects the storage, the kind of
+    /// acknowledgement, and whether the nodes are full.
+    pub(crate) fn sick_stores(seed: u64, number: u64) -> Self {
+        let (storage, acks_from_memory) = [
+            (Storage::OwnDisks(Strategy::WriteThrough), false),
+            (Storage::Shared(Strategy::WriteBehind), false),
+            (Storage::OwnDisks(Strategy::WriteBehind), true),
+            (Storage::Shared(Strategy::WriteBehind), true),
+            (Storage::Shared(Strategy::WriteThrough), false),
+        ][(number % 5) as usize];
+        let mut troubles = BTreeSet::from([Trouble::SickDisk, Trouble::PowerCut]);
+        troubles.extend(matches!(storage, Storage::Shared(_)).then_some(Trouble::StoreOutage));
+        // A disk that takes no writes extends the time in which an acknowledgement from memory can be lost.
+        let unwritable =
+            [Sickness::Stalls, Sickness::Fails, Sickness::IsFull].into_iter().filter(|_| !acks_from_memory);
+        Self {
+            storage: Some(storage),
+            acks_from_memory,
+            troubles,
+            sicknesses: unwritable.chain([Sickness::DamagesRows, Sickness::LosesRows]).collect(),
+            max_items: if number % 3 == 2 { 0 } else { 6 },
+            tags: 12,
+            clears: 0,
+            is_one_by_one: true,
+            pause_ms: (1_500, 3_000),
+            ..Self::stored(seed, 3 * (seed % 5))
         }
     }
 }

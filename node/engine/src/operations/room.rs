@@ -164,6 +164,8 @@ impl Engine {
             if !is_freed && is_restored && is_dirty(context, op) {
                 // A replica may have acknowledged this write beyond its limit, and only the journal has it.
                 self.shared.dirty.is_overdrawn.store(true, Relaxed);
+                self.shared.overdrawn_items.fetch_add(1, Relaxed);
+                self.shared.overdrawn_bytes.fetch_add(charge, Relaxed);
                 margin = Margin::Overdraft;
             } else if !is_freed {
                 // This node could evict nothing: the pool's records have their primary on another node, or are still

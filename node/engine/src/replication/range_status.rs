@@ -60,7 +60,7 @@ impl Engine {
         (self.shared.total.items(), self.shared.total.bytes())
     }
 
-    /// Returns the total items and bytes that the node has accepted beyond its limits in order to finish takeovers.
+    /// Returns the total items and bytes that the node has accepted beyond its limits, to finish takeovers or to keep pending writes.
     pub fn overdrawn(&self) -> (u64, u64) {
         (self.shared.overdrawn_items.load(Relaxed), self.shared.overdrawn_bytes.load(Relaxed))
     }
