@@ -74,3 +74,16 @@ async fn a_clear_makes_the_room_of_stored_items_usable_again() {
         wait::slowly_until("room for an item", async || write_through(&large, key, 500_000).await.then_some(())).await;
     }
 }
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn a_disk_with_room_only_for_small_rows_fails_over() {
+    let (fleet, volumes) = start().await;
+    let api = fleet.api();
+    volumes[2].fill();
+    volumes[2].free_some(9_500_000);
+    for key in 0..8 {
+        wait::slowly_until("a failover", async || write_through(&api, key, 900_000).await.then_some(())).await;
+    }
+    assert!(fleet.log(2).contains("has taken no write"));
+}

@@ -47,6 +47,7 @@ mod returns;
 mod rollouts;
 mod secret;
 mod settings;
+mod sick_disks;
 mod signals;
 mod stops;
 mod strangers;

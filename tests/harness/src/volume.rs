@@ -26,6 +26,12 @@ impl Volume {
         while file.write_all(&[1; 4_096]).is_ok() {}
     }
 
+    /// Frees a part of the space that [`Self::fill`] has taken.
+    pub fn free_some(&self, bytes: u64) {
+        let file = File::options().write(true).open(self.filler()).expect("the volume was filled");
+        file.set_len(file.metadata().expect("the file is open").len() - bytes).expect("a file can shrink");
+    }
+
     /// Frees the space that [`Self::fill`] has taken.
     pub fn free(&self) {
         fs::remove_file(self.filler()).expect("the volume was filled");

@@ -1,0 +1,155 @@
+//! Tests of one node's disk that hangs, damages rows, loses them or goes back in time.
+
+use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
+
+use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, wait};
+use serde_json::json;
+
+use crate::{
+    maintenance::cli,
+    power_cuts::wait_listed,
+    warm_restart::{resume, store, stored},
+};
+
+const ALL: [usize; 3] = [0, 1, 2];
+const ITEMS: usize = 60;
+
+/// Starts three nodes, whose disks take `sync_ms` for a sync of their SQLite store.
+async fn start(sync_ms: u64) -> (Fleet, Vec<Disk>) {
+    let mut fleet = Fleet::prepare(3).with_flags(&["--ranges", "16", "--workers", "1", "--cache-default-ttl", "0"]);
+    let disks = Disk::several(fleet.folder(), 3);
+    for (member, disk) in fleet.members.iter_mut().zip(&disks) {
+        member.environment = [disk.environment(), disk.throttled_environment(sync_ms)].concat();
+        member.environment.push(("ONLY_PATHS_WITH".into(), "cache.db".into()));
+    }
+    fleet.start_nodes(&ALL);
+    fleet.start_router().await;
+    fleet.wait_healthy().await;
+    fleet.wait_settled().await;
+    (fleet, disks)
+}
+
+/// Overwrites the items of [`store`] with the same values, and returns whether all writes were acknowledged.
+async fn overwrite(api: &Api) -> bool {
+    let item = |n| json!({"key": format!("k{n}"), "value": format!("secret {n:0200}"), "backend": "database"});
+    api.post("/api/cache/set-batch", &(0..ITEMS).map(item).collect()).await.json()["successful_count"] == ITEMS
+}
+
+/// Returns the files of a node's SQLite store that exist.
+fn sqlite_files(fleet: &Fleet, number: usize) -> Vec<PathBuf> {
+    let files = ["cache.db", "cache.db-wal", "cache.db-shm"].map(|name| fleet.members[number].data.join(name));
+    files.into_iter().filter(|file| file.exists()).collect()
+}
+
+/// Changes one bit in every value that a node has in SQLite.
+fn flip_bits(fleet: &Fleet, number: usize) {
+    let mut flipped = 0;
+    for path in sqlite_files(fleet, number) {
+        let bytes = fs::read(&path).expect("the file exists");
+        let file = fs::File::options().write(true).open(&path).expect("the file exists");
+        for at in (0..bytes.len()).filter(|at| bytes[*at..].starts_with(b"secret 0")) {
+            file.write_all_at(b"8", at as u64 + 7).expect("the file is open");
+            flipped += 1;
+        }
+    }
+    assert!(flipped > 0);
+}
+
+/// Waits until a node's data folder records another progress of its stores than `before`.
+async fn progress_after(fleet: &Fleet, number: usize, before: &[u8]) -> Vec<u8> {
+    let file = fleet.members[number].data.join("stores.progress");
+    wait::slowly_until("a record of progress", async || fs::read(&file).ok().filter(|text| text != before)).await
+}
+
+#[tokio::test]
+async fn a_node_with_a_hanging_disk_is_set_aside_and_returns() {
+    let (mut fleet, disks) = start(0).await;
+    let api = fleet.api();
+    store(&api, "database", ITEMS).await;
+    disks[2].set_stalled(true);
+    wait::until("acknowledged writes", async || overwrite(&api).await.then_some(())).await;
+    let warning = format!("node {} is set aside", fleet.id(2).await);
+    assert!(cli(&fleet, "doctor").contains(&warning));
+
+    disks[2].set_stalled(false);
+    fleet.wait_healthy().await;
+    fleet.wait_settled().await;
+    fleet.kill(&[0]);
+    wait::until("the failover", async || (fleet.cluster().await["ranges"]["unavailable"] == 0).then_some(())).await;
+    assert_eq!(wait_listed(&api, "database").await, ITEMS as u64);
+    assert_eq!(stored(&api, "database").await, ITEMS);
+}
+
+#[tokio::test]
+async fn busy_unused_and_equally_sick_disks_set_nobody_aside() {
+    let (fleet, disks) = start(100).await;
+    let api = fleet.api();
+    disks[2].set_stalled(true);
+    store(&api, "file", ITEMS).await;
+    disks[2].set_stalled(false);
+    for _ in 0..8 {
+        wait::until("acknowledged writes", async || overwrite(&api).await.then_some(())).await;
+    }
+    assert!(ALL.iter().all(|number| !fleet.log(*number).contains("has taken no write")));
+
+    disks.iter().for_each(|disk| disk.set_stalled(true));
+    assert!(!overwrite(&api).await);
+    let reports = async || cli(&fleet, "doctor").matches("It cannot be set aside").count();
+    wait::slowly_until("a warning about each disk", async || (reports().await == 3).then_some(())).await;
+    assert!(ALL.iter().all(|number| !fleet.log(*number).contains("is set aside")));
+    assert_eq!(stored(&api, "file").await, ITEMS);
+}
+
+#[tokio::test]
+async fn rows_that_a_running_node_loses_are_restored_from_the_other_replica() {
+    let (mut fleet, _) = start(0).await;
+    let api = fleet.api();
+    store(&api, "database", ITEMS).await;
+    let before = progress_after(&fleet, 2, &[]).await;
+    sqlite_files(&fleet, 2).iter().for_each(|file| fs::remove_file(file).unwrap());
+    // A store that lacks rows records no progress.
+    progress_after(&fleet, 2, &before).await;
+    assert_eq!(fleet.terminate(0).code(), Some(0));
+    assert_eq!(stored(&api, "database").await, ITEMS);
+}
+
+#[tokio::test]
+async fn flipped_bits_are_never_served_and_their_node_leaves_its_ranges_to_intact_ones() {
+    let (mut fleet, _) = start(0).await;
+    let api = fleet.api();
+    store(&api, "database", ITEMS).await;
+    // SQLite's log has its own checksums, so it is moved into the file first.
+    let checkpoint = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute('PRAGMA wal_checkpoint(TRUNCATE)')";
+    fleet.kill_together(&ALL);
+    let file = fleet.members[2].data.join("cache.db");
+    assert!(std::process::Command::new("python3").args(["-c", checkpoint]).arg(file).status().unwrap().success());
+    flip_bits(&fleet, 2);
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "database").await, ITEMS);
+    assert!(fleet.log(2).contains("fails its checksum"));
+}
+
+#[tokio::test]
+async fn an_old_copy_of_a_store_brings_nothing_back() {
+    for replicas in [2, 1] {
+        let (mut fleet, _) = start(0).await;
+        let api = fleet.api();
+        api.patch("/api/cluster/settings", &json!({"replication_factor": replicas, "reset_after_s": 10})).await.ok();
+        fleet.wait_settled().await;
+        store(&api, "database", ITEMS).await;
+        let before = progress_after(&fleet, 2, &[]).await;
+        let copy: Vec<_> = sqlite_files(&fleet, 2).into_iter().map(|file| (fs::read(&file).unwrap(), file)).collect();
+        api.post("/api/cache/invalidate", &json!({"pattern": "k[1-4]*", "backend": "database"})).await.ok();
+        let left = stored(&api, "database").await;
+        progress_after(&fleet, 2, &before).await;
+        fleet.kill_together(&ALL);
+        copy.iter().for_each(|(bytes, file)| fs::write(file, bytes).unwrap());
+        resume(&mut fleet, &ALL).await;
+
+        let names = fs::read_dir(&fleet.members[2].data).unwrap().map(|entry| entry.unwrap().file_name());
+        let has_copy = names.into_iter().any(|name| name.to_string_lossy().starts_with("cache.db.doubtful-"));
+        assert_eq!(has_copy, replicas == 1);
+        let found = stored(&api, "database").await;
+        assert!(if has_copy { found < left } else { found == left }, "{found} of {left} with {replicas} replicas");
+    }
+}
