@@ -6,6 +6,7 @@ use ringhold_model::{
     NamespaceId, NodeId,
     cluster::ClusterState,
     config::Backend,
+    key::DEFAULT_NAMESPACE,
     wire::{Channel, Method, NodeStats, StatsReply, StatsRequest},
 };
 use ringhold_rpc::Deadline;
@@ -71,7 +72,7 @@ pub(super) fn held_ranges(state: &ClusterState) -> BTreeMap<NodeId, usize> {
 /// Lists a node's limits, each with the amount in use and its maximum, which is 0 if there is none.
 fn usage<'a>(state: &ClusterState, report: &'a NodeStats) -> impl Iterator<Item = (Limit, u64, u64)> + use<'a> {
     // The namespace `default` limits the whole node. The node's own figures also reflect the size of its container.
-    let whole = (NamespaceId::default(), Backend::Memory);
+    let whole = (state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory);
     let (config, _) = state.config_of(whole.0, whole.1);
     let own = report.spaces.iter().find(|space| (space.namespace, space.backend) == whole);
     let (max_items, max_memory) =

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::{collection::vec, prelude::*, sample::select};
 use ringhold_model::{
     FeatureLevel, Incarnation, MembershipId, NamespaceId, NodeId,
-    cluster::{Command, Member, Plan},
+    cluster::{Command, Member, Namespace, Plan},
     config::Backend,
     wire::{NodeStats, SpaceStats},
 };
@@ -111,11 +111,13 @@ fn a_drain_during_the_outage_moves_the_replicas_that_keep_ranges_safe() {
 
 #[test]
 fn the_capacity_of_a_node_follows_its_tightest_limit() {
-    let world = World::of(3, &"12>12 ".repeat(RANGES));
+    let mut world = World::of(3, &"12>12 ".repeat(RANGES));
+    let (generations, silent, quota) = Default::default();
+    world.state.namespaces.insert(NamespaceId(4), Namespace { name: "default".into(), generations, silent, quota });
     let report = |node, items: u64, [max_items, max_memory, tenant_max_items]: [u64; 3]| {
         let space = |id| SpaceStats::empty(NamespaceId(id), Backend::Memory);
         let spaces = vec![
-            SpaceStats { max_items, max_memory, ..space(0) },
+            SpaceStats { max_items, max_memory, ..space(4) },
             SpaceStats { copy_items: items / 2, max_items: tenant_max_items, ..space(9) },
         ];
         NodeStats {
