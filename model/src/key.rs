@@ -17,6 +17,10 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 /// The internal namespace for the cluster's own counters, which are stored and replicated like any other items. Its id
 /// is 0, so clients cannot reach it: the id of a client's namespace is a log index, and log indexes start at 1.
 pub const OWN_NAMESPACE: NamespaceId = NamespaceId(0);
+/// The start of the keys in [`OWN_NAMESPACE`] that mark a range's index as complete. They are stored under their range's
+/// lowest hash instead of their own.
+#[doc(hidden)]
+pub const INDEX_MARKER_PREFIX: &str = "index:";
 /// The id used for a namespace that has not been created yet. It never contains items.
 pub const NO_NAMESPACE: NamespaceId = NamespaceId(u64::MAX);
 /// The maximum length of a namespace's name, in bytes.

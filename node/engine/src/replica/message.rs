@@ -5,7 +5,10 @@
 use std::borrow::Cow;
 
 use ringhold_model::{
-    Epoch, Generation, MembershipId, NamespaceId, OpId, RangeId, Version, config::Backend, key::key_hash, wire::raw,
+    Epoch, Generation, MembershipId, NamespaceId, OpId, RangeId, Version,
+    config::Backend,
+    key::{INDEX_MARKER_PREFIX, OWN_NAMESPACE, key_hash},
+    wire::raw,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
@@ -189,6 +192,11 @@ impl EffectRef<'_> {
     #[inline]
     pub(crate) fn key_hash(&self, hash_seed: u64) -> u64 {
         match (self.hash, &self.change) {
+            (0, ChangeRef::Remove { key, .. })
+                if self.namespace == OWN_NAMESPACE && key.starts_with(INDEX_MARKER_PREFIX) =>
+            {
+                0
+            }
             (0, ChangeRef::Remove { key, .. }) => key_hash(hash_seed, self.namespace, key),
             _ => self.hash,
         }

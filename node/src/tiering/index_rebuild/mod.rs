@@ -24,7 +24,7 @@ use ringhold_model::{
     Epoch, NamespaceId, RangeId,
     cluster::{ClusterState, RangeRecord},
     config::Backend,
-    key::OWN_NAMESPACE,
+    key::{INDEX_MARKER_PREFIX, OWN_NAMESPACE},
     value::Kind,
     wire::{Action, Fault, NewRecord, PointOp, PointRequest, Ttl},
 };
@@ -179,7 +179,7 @@ impl<'a> Index<'a> {
     }
 
     fn marker_key(&self) -> String {
-        format!("index:{}", self.backend)
+        format!("{INDEX_MARKER_PREFIX}{}", self.backend)
     }
 
     /// Builds an operation on the marker record that declares a range's index complete. The marker uses the range's

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ringhold_model::{
     RangeId, RouterId,
     cluster::{Change, ClusterState, Command, Move, Restart},
-    config::CacheConfig,
+    config::{Backend, CacheConfig},
     wire::{Action, Fault, PointOp, PointRequest, RemoveRequest},
 };
 
@@ -115,6 +115,19 @@ impl World {
         let request =
             PointRequest { retry, any_copy, ops: vec![PointOp { hash, epoch, key, action }], ..self.request() };
         self.nodes[node].engine.execute(&request, self.now())
+    }
+
+    /// Executes one operation on the first range's index marker, at the range's primary.
+    pub(super) fn execute_on_marker(&mut self, action: Action<'_>) -> Executed {
+        let record = &self.log.now().ranges[0];
+        let ops = vec![PointOp { hash: 0, epoch: record.epoch, key: "index:memory", action }];
+        let request = PointRequest {
+            namespace: ringhold_model::key::OWN_NAMESPACE,
+            backend: Backend::Memory,
+            ops,
+            ..self.request()
+        };
+        self.nodes[0].engine.execute(&request, self.now())
     }
 
     /// Returns a new operation number.

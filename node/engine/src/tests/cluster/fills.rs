@@ -1,12 +1,21 @@
 //! Tests that fills yield to writes, and that room is made before a chunk is sent.
 
-use ringhold_model::{FeatureLevel, RangeId, cluster::ClusterState, config::CacheConfig, wire::decode};
+use ringhold_model::{
+    FeatureLevel, RangeId,
+    cluster::ClusterState,
+    config::CacheConfig,
+    wire::{Action, decode},
+};
 
-use super::{calm::WIDE, log::id, world::World};
+use super::{
+    calm::{WIDE, settled},
+    log::id,
+    world::World,
+};
 use crate::{
-    GatherLimits,
+    GatherLimits, Outcome,
     replica::message::{Body, ChangeRef, Request},
-    tests::rig::unlimited,
+    tests::rig::{New, unlimited},
 };
 
 #[test]
@@ -91,6 +100,17 @@ fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
         world.deliver_all();
         world.assert_equal(1);
     }
+}
+
+#[test]
+fn the_removal_of_a_marker_with_the_hash_zero_reaches_the_replica() {
+    let mut world = World::calm_with(unlimited());
+    let (set, delete) = (world.n(), world.n());
+    let stored = world.execute_on_marker(Action::Set { n: set, record: New::value(b"1").record() });
+    let deleted = world.execute_on_marker(Action::Delete { n: delete, when: Vec::new() });
+    world.deliver_all();
+    assert!(matches!(settled(stored), Outcome::Stored { .. }));
+    assert!(matches!(settled(deleted), Outcome::Deleted { found: true }));
 }
 
 /// Fills ten records into a node with a limit of 2,000 items that holds `held`. Returns the records that were filled, and
