@@ -43,6 +43,10 @@ async fn propose_changes(base: &Base, tiering: &Tiering) {
             // have to take over as primary.
             removed.clear();
         }
+        if let Some(me) = base.control.node_id().filter(|_| base.control.lease().holds_now()) {
+            // This node serves again, so its ranges no longer need the rows of their standbys (rule C10).
+            removed.extend(base.control.state().standby_releases(me).take(CHANGES_MAX.saturating_sub(removed.len())));
+        }
         let promoted = local::ready(tiering, promoted).await;
         for command in [Command::Promote { changes: promoted }, Command::Removed { changes: removed }] {
             // `propose` waits until the engine has applied the result, so the next iteration does not propose the same

@@ -241,6 +241,12 @@ impl Handle {
         self.shared.clock_warning.lock().clone()
     }
 
+    /// Returns a warning while this node keeps rows of ranges whose members are late.
+    #[doc(hidden)]
+    pub fn standby_warning(&self) -> Option<String> {
+        crate::stored_rows::describe_standby(&self.state(), self.incarnation().and(self.node_id())?)
+    }
+
     /// Returns the leader's warnings about other nodes. Only the leader has any.
     pub fn leader_warnings(&self) -> Vec<String> {
         self.shared.diagnosis.leader_warnings.lock().clone()

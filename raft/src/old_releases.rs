@@ -58,7 +58,10 @@ impl Shared {
             _ if level >= needed => return None,
             // A node without an id does not announce its address.
             Command::Register { addresses, .. } => self.note_release(&addresses.rpc, level),
-            Command::NodeStart { .. } | Command::NodeResume { .. } | Command::NoteValueKeys { .. } => {}
+            Command::NodeStart { .. }
+            | Command::NodeResume { .. }
+            | Command::NodeReturn { .. }
+            | Command::NoteValueKeys { .. } => {}
             _ => return None,
         }
         Some(Rejection::BadNode(format!(

@@ -34,7 +34,7 @@ pub(crate) struct Presence {
     /// The leader's applied index. In an older state, a serving node may still be listed in ranges that it has left.
     pub(crate) applied: u64,
     /// The nodes that have renewed their lease since the caller's process began.
-    serving: BTreeSet<NodeId>,
+    pub(crate) serving: BTreeSet<NodeId>,
     /// The restarted nodes that have not started yet.
     returned: BTreeSet<NodeId>,
 }

@@ -24,7 +24,7 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Proposes `NodeStart` or `NodeResume` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
+/// Proposes the start until it is applied locally, and reports the node's encryption keys. Returns the node's id if
 /// the cluster has removed the node or does not know it, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     let (mut last_logged, mut rows, mut clock_wait_ends) = (None, RowsGate::default(), None);
@@ -102,9 +102,10 @@ async fn propose_start(
     }
     let Me { birth, boot, .. } = *shared.me();
     let (addresses, zone, weight) = (shared.addresses.clone(), shared.settings.zone.clone(), shared.settings.weight);
-    let command = match shared.saved.get().cloned() {
-        Some(saved) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
-        None => Command::NodeStart { node, birth, boot, addresses, zone, weight },
+    let command = match (shared.saved.get().cloned(), rows.stands_by_unless.take()) {
+        (saved, Some(serving)) => Command::NodeReturn { node, birth, boot, addresses, zone, weight, saved, serving },
+        (Some(saved), None) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
+        (None, None) => Command::NodeStart { node, birth, boot, addresses, zone, weight },
     };
     propose_own(shared, command, ATTEMPT_MAX).await.map(drop)
 }

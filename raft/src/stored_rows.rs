@@ -1,4 +1,7 @@
-//! Keeps a restarted node from starting while that would lose the rows on its disks (rule C10, decision 41).
+//! Keeps the start of a restarted node from losing the rows on its disks (rule C10, decision 41).
+//!
+//! A node with intact rows becomes a standby of the ranges that nobody serves. One with doubtful rows, or in a cluster below
+//! that feature's level, delays its start instead.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -35,13 +38,17 @@ pub(crate) struct RowsGate {
     can_restore: bool,
     /// The time from which a node with doubtful rows no longer expects an intact member.
     doubt_ends: Option<Deadline>,
+    /// If the start that the gate has allowed makes the node a standby, the nodes in whose ranges it does not.
+    pub(crate) stands_by_unless: Option<Vec<NodeId>>,
 }
 
 impl RowsGate {
     /// Returns whether the node may propose its start now. It ends the node if the data plane cannot restore its ranges.
     pub(crate) async fn is_open(&mut self, shared: &Shared, me: NodeId) -> bool {
+        self.stands_by_unless = None;
         let Some(check) = shared.restore_check.get() else { return true };
-        if unsaved_ranges(shared, &shared.view.state(), me).next().is_none() {
+        let state = shared.view.state();
+        if unsaved_ranges(shared, &state, me).next().is_none() && state.standby_ranges(me).next().is_none() {
             return true;
         }
         let presence = self.ask_leader(shared, me).await;
@@ -50,7 +57,8 @@ impl RowsGate {
         let is_settled = self.settles_at.get_or_insert_with(|| Deadline::after(RENEWALS_MAX)).has_passed();
 
         let unserved = unsaved_ranges(shared, &state, me).filter(|(_, record)| !presence.is_served(record));
-        let checked = check(&state, &unserved.map(|(range, _)| range).collect());
+        let needed = unserved.map(|(range, _)| range).chain(state.standby_ranges(me).map(|(range, _)| range)).collect();
+        let checked = check(&state, &needed);
         self.can_restore = checked.is_ok() && !self.defers_to_others(shared, &state);
         if let Err(reason) = checked {
             if is_settled {
@@ -63,6 +71,10 @@ impl RowsGate {
         }
         let awaited: BTreeSet<_> =
             unsaved_ranges(shared, &state, me).flat_map(|(_, record)| presence.awaited(record, me)).collect();
+        if state.level >= FeatureLevel::STANDBYS && !shared.doubts_rows.load(Relaxed) {
+            self.stands_by_unless = (!needed.is_empty()).then(|| presence.serving.into_iter().collect());
+            return awaited.is_empty() || is_settled;
+        }
         let obstacle = (is_settled && !awaited.is_empty()).then(|| describe_wait(&state, &awaited));
         if std::mem::replace(&mut *shared.start_obstacle.lock(), obstacle.clone()) != obstacle {
             obstacle.into_iter().for_each(|obstacle| tracing::warn!("{obstacle}"));
@@ -113,6 +125,13 @@ fn unsaved_ranges<'a>(
         let member = record.in_sync.iter().find(|member| member.node == me);
         member.is_some_and(|member| !saved.is_some_and(|saved| saved.contains(*range, *member)))
     })
+}
+
+/// Describes the nodes for which `me` waits as a standby, if it is one.
+pub(crate) fn describe_standby(state: &ClusterState, me: NodeId) -> Option<String> {
+    let records = state.standby_ranges(me).filter_map(|(range, _)| state.range(range));
+    let awaited: BTreeSet<_> = records.flat_map(|record| &record.in_sync).map(|member| member.node).collect();
+    (!awaited.is_empty()).then(|| describe_wait(state, &awaited))
 }
 
 fn describe_wait(state: &ClusterState, awaited: &BTreeSet<NodeId>) -> String {

@@ -80,6 +80,22 @@ async fn a_late_node_costs_no_item_and_its_rows_stay_void() {
 }
 
 #[tokio::test]
+async fn waiting_nodes_serve_their_common_ranges_and_keep_the_others_through_another_cut() {
+    let mut fleet = start(3, &[WRITE_THROUGH]).await;
+    let api = fleet.api();
+    api.patch("/api/cluster/settings", &json!({"reset_after_s": 5})).await.ok();
+    store(&api, "memory", 200).await;
+    keep_waiting_for_one(&mut fleet).await;
+    let listed = async || api.get("/api/cache/keys").await.json()["total_keys"].as_u64().filter(|count| *count > 0);
+    assert!(wait::until("the items of the common ranges", listed).await < 200);
+
+    fleet.kill_together(&[0, 1]);
+    fleet.start_nodes(&[0, 1]);
+    stop_waiting(&api).await;
+    assert_eq!(stored(&api, "memory").await, 200);
+}
+
+#[tokio::test]
 async fn the_late_node_can_be_removed_while_the_others_wait_for_it() {
     let mut fleet = start(3, &[WRITE_THROUGH]).await;
     let (api, late) = (fleet.api(), fleet.id(2).await);

@@ -392,6 +392,26 @@ pub enum Command {
         /// The node's last incarnation. The command is rejected if the node has restarted since.
         incarnation: Option<Incarnation>,
     },
+    /// Like [`Command::NodeResume`], for a process whose disks have all their rows. It becomes or stays a standby of the
+    /// unsaved ranges that nobody serves, and restores those of which it is the last member (rule C10).
+    NodeReturn {
+        /// The node that started.
+        node: NodeId,
+        /// The random id of the node's data folder.
+        birth: u64,
+        /// The number of times that the node has started.
+        boot: u64,
+        /// The node's current network addresses.
+        addresses: Addresses,
+        /// The node's failure domain.
+        zone: String,
+        /// The node's relative share of the ranges.
+        weight: u32,
+        /// The memberships that the node has loaded, if it had saved any.
+        saved: Option<SavedRanges>,
+        /// The other nodes that are serving.
+        serving: Vec<NodeId>,
+    },
 }
 
 /// The state machine's result for a command that it accepted.

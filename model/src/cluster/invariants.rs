@@ -26,6 +26,16 @@ impl ClusterState {
         for (at, record) in self.ranges.iter().enumerate() {
             self.check_range(record, &mut |fault| broken.push(format!("range {at}: {fault}")));
         }
+        for (range, standbys) in &self.standbys {
+            for standby in standbys {
+                self.check_member(standby.node, standby.membership, &mut |fault| {
+                    broken.push(format!("standby of range {range}: {fault}"))
+                });
+                if self.range(*range).is_none_or(|record| record.has_member(standby.node) || record.pending.is_some()) {
+                    broken.push(format!("node {} cannot be a standby of range {range}", standby.node));
+                }
+            }
+        }
         self.check_nodes(&mut broken);
         self.check_plan(&mut broken);
         self.check_namespaces(&mut broken);

@@ -120,6 +120,7 @@ impl Command {
             }
             Self::ForgetLoss { .. } => FeatureLevel::RECENT_LOSSES,
             Self::NoteBackendUse { .. } => FeatureLevel::BACKEND_USES,
+            Self::NodeReturn { .. } => FeatureLevel::STANDBYS,
             Self::RemoveReplaced { .. } => FeatureLevel::AUTOMATIC_REMOVAL,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.

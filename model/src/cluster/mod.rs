@@ -32,6 +32,7 @@ mod quota;
 mod replaced;
 mod reservation;
 mod saved_ranges;
+mod standby;
 mod start_token;
 mod state;
 mod step;

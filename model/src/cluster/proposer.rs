@@ -11,6 +11,7 @@ impl Command {
             | Self::Register { .. }
             | Self::NodeStart { .. }
             | Self::NodeResume { .. }
+            | Self::NodeReturn { .. }
             | Self::SetPlan { .. }
             | Self::Handover { .. }
             | Self::AddPending { .. }

@@ -285,6 +285,8 @@ pub struct ClusterState {
     pub(super) mapped_fields: BTreeMap<(Owner<NamespaceId>, Field), u64>,
     /// The `Gone` nodes that the leader has removed by itself. They may join again.
     pub(super) removed_automatically: BTreeSet<NodeId>,
+    /// The standbys of the ranges that have any (rule C10).
+    pub(super) standbys: BTreeMap<RangeId, Vec<Member>>,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -370,6 +372,7 @@ impl ClusterState {
             default_lfu_aging: self.default_lfu_aging,
             mapped_fields: self.mapped_fields.clone(),
             removed_automatically: self.removed_automatically.clone(),
+            standbys: self.standbys.clone(),
         }
     }
 

@@ -98,7 +98,7 @@ impl Engine {
                 let mut shard = shard.lock();
                 let part = &mut shard.parts[at];
                 let id = part.range.id();
-                let Some(record) = state.range(id) else { continue };
+                let Some(record) = state.replicated_layout(id, me) else { continue };
                 let owners = owners.get(usize::from(id.0)).map_or(&[][..], Vec::as_slice);
                 // Surplus replicas are not retired while moves are paused.
                 let wanted = if state.settings.moves_paused { &[][..] } else { owners };
@@ -108,7 +108,7 @@ impl Engine {
                 let was_in_sync = part.range.is_in_sync();
                 let is_expected_back = is_absent || owners.contains(&me);
                 part.range.allow_retention(is_expected_back && state.level >= FeatureLevel::RETAINED_RECORDS);
-                part.range.set_record(record, wanted, me, &mut outputs);
+                part.range.set_record(&record, wanted, me, &mut outputs);
                 if part.range.has_retained() {
                     self.shared.ranges.has_retained.store(true, Relaxed);
                 }

@@ -45,6 +45,7 @@ impl Warnings {
         machine.extend(base.overload.warnings());
         machine.extend(control.clock_warning());
         machine.extend(control.leader_warnings());
+        machine.extend(control.standby_warning());
         machine.extend(control.probes().dns_warning());
         machine.extend(base.engine().and_then(super::accounting::accounting_warning));
         [machine, certificate_warnings(), self.about_tls(base), settings, foreign.collect()].concat()

@@ -27,6 +27,8 @@ pub(crate) struct Tiering {
     pub(super) settle_calls: SettleCalls,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
+    /// The ranges whose leftover rows this node keeps as a standby (rule C10).
+    pub(super) standby_ranges: Mutex<std::collections::BTreeSet<ringhold_model::RangeId>>,
     /// How far the stores on the disks have come. Only the start, the stop and the renewal of the token lock it.
     pub(crate) progress: tokio::sync::Mutex<Progress>,
     /// The number of changes to the disks' rows before the last recorded renewal of the start token.
@@ -57,6 +59,7 @@ impl Tiering {
             base,
             executor,
             stores,
+            standby_ranges: Mutex::default(),
             progress: Default::default(),
             settle_calls,
             leftovers,

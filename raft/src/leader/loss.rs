@@ -70,9 +70,9 @@ fn would_change(record: &RangeRecord, down: NodeId, is_alive: impl Fn(NodeId) ->
     is_pending || (has && record.in_sync.iter().any(|member| member.node != down && is_alive(member.node)))
 }
 
-/// Returns the resets of the ranges whose members are all [lost](Contact::is_lost) (rule C6). Each
-/// range restarts empty on its first eligible planned node. If it has none, the ranges are spread over all eligible
-/// nodes.
+/// Returns the resets of the ranges whose members are all [lost](Contact::is_lost) (rule C6). A range goes to a standby,
+/// unless those are lost too (rule C10). It then restarts empty on its first eligible planned node. If it has none, the
+/// ranges are spread over all eligible nodes.
 pub(super) fn resets(facts: &Facts<'_>, contact: &Contact) -> Vec<Restart> {
     let eligible_nodes = facts.eligible_nodes();
     let is_down = |node: NodeId| contact.is_lost(facts, node);
@@ -84,13 +84,17 @@ pub(super) fn resets(facts: &Facts<'_>, contact: &Contact) -> Vec<Restart> {
     };
     let step = |assignment: Assignment<'_>| {
         let planned = assignment.wanted.iter().copied().find(|id| eligible_nodes.contains(id));
-        let to = planned.unwrap_or(eligible_nodes[usize::from(assignment.range.0) % eligible_nodes.len()]);
-        Restart {
+        let mut standbys = facts.state.standbys(assignment.range).iter().map(|standby| standby.node);
+        let to = match standbys.clone().all(is_down) {
+            true => planned.unwrap_or(eligible_nodes[usize::from(assignment.range.0) % eligible_nodes.len()]),
+            false => standbys.find(|standby| facts.leases.holds(*standby))?,
+        };
+        Some(Restart {
             range: assignment.range,
             epoch: assignment.record.epoch,
             to,
             members: assignment.record.in_sync.clone(),
-        }
+        })
     };
-    facts.assignments().filter(is_lost).map(step).collect()
+    facts.assignments().filter(is_lost).filter_map(step).collect()
 }

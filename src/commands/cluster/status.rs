@@ -121,6 +121,7 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
         },
         None => format!("down    node {id}; start it again"),
     }));
+    lines.extend(standbys(status));
     if status.leader.is_none() {
         lines.push(
             "leader  none without a majority of the voters; if it is lost for good: `ringhold cluster recover --help`"
@@ -152,7 +153,20 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
 /// Counts the ranges that have no other member than `node`. The cluster refuses to remove such a node unless forced.
 fn last_replicas(status: &Status, node: u64) -> usize {
     let groups = status.placement.iter().filter(|group| group.primary == Some(node) && group.copies.is_empty());
-    groups.map(|group| group.ranges).sum()
+    groups.filter(|group| group.standbys.is_empty()).map(|group| group.ranges).sum()
+}
+
+/// Returns a line for each node that keeps the stored items of ranges whose replicas are late.
+fn standbys(status: &Status) -> impl Iterator<Item = String> {
+    status.nodes.iter().filter_map(|Node { id, .. }| {
+        let groups = || status.placement.iter().filter(|group| group.standbys.contains(id));
+        let late: std::collections::BTreeSet<_> =
+            groups().flat_map(|group| group.primary.iter().chain(&group.copies)).collect();
+        let late = late.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(" and ");
+        let ranges: usize = groups().map(|group| group.ranges).sum();
+        (ranges > 0)
+            .then(|| format!("standby node {id} has the stored items of {ranges} ranges, which are waiting for {late}"))
+    })
 }
 
 /// Returns whether every range is known to keep enough replicas, whichever zone is lost.

@@ -18,6 +18,14 @@ pub(super) struct RangeChanges {
     pub(super) reset: u32,
 }
 
+/// The data that a node still has of the ranges that it leaves.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Held<'a> {
+    pub(super) saved: Option<&'a SavedRanges>,
+    /// If its disks have all their rows, the nodes in whose ranges it need not stand by, because they are serving.
+    pub(super) rows_unless: Option<&'a [NodeId]>,
+}
+
 impl From<RangeChanges> for Reply {
     fn from(changes: RangeChanges) -> Self {
         Self::Ranges { touched: changes.touched, reset: changes.reset }
@@ -62,8 +70,8 @@ impl ClusterState {
 
     /// Removes the node `leaver` from every range.
     ///
-    /// If `leaver` was a range's last member, the range restarts empty on the next node that `heirs` yields, so `heirs`
-    /// must not run out. The range's count of resets increases only if `had_data` is set, which means that `leaver` may
+    /// If `leaver` was a range's last member, a standby restores it. Without one, it restarts empty on the next node
+    /// that `heirs` yields, so `heirs` must not run out. The range's count of resets increases only if `had_data` is set, which means that `leaver` may
     /// have held data.
     pub(super) fn end_memberships(
         &mut self,
@@ -72,7 +80,7 @@ impl ClusterState {
         heirs: impl IntoIterator<Item = NodeId>,
         had_data: bool,
     ) -> RangeChanges {
-        self.end_unsaved_memberships(index, (leaver, None), heirs, had_data)
+        self.end_unsaved_memberships(index, (leaver, Held::default()), heirs, had_data)
     }
 
     /// Like [`Self::end_memberships`], but `leaver` stays in the ranges that it has saved and in which it is still in
@@ -83,25 +91,34 @@ impl ClusterState {
     pub(super) fn end_unsaved_memberships(
         &mut self,
         index: u64,
-        (leaver, saved): (NodeId, Option<&SavedRanges>),
+        (leaver, Held { saved, rows_unless }): (NodeId, Held<'_>),
         heirs: impl IntoIterator<Item = NodeId>,
         had_data: bool,
     ) -> RangeChanges {
         let mut heirs = heirs.into_iter();
+        if rows_unless.is_none() {
+            self.remove_standbys(|_, standby| standby.node == leaver);
+        }
         let mut changes = RangeChanges::default();
         for range in self.range_ids() {
             let Some(record) = self.range(range) else { continue };
-            let member = record.in_sync.iter().find(|member| member.node == leaver);
-            let is_kept = member.zip(saved).is_some_and(|(member, saved)| saved.contains(range, *member));
+            let member = record.in_sync.iter().find(|member| member.node == leaver).copied();
+            let is_kept = member.zip(saved).is_some_and(|(member, saved)| saved.contains(range, member));
             let is_last = member.is_some() && record.in_sync.len() == 1 && !is_kept;
             let next = match is_last {
                 _ if is_kept => record.primary.map(|primary| record.with_primary(index, primary)),
-                true => heirs.next().map(|heir| record.restarted_empty(index, heir, had_data)),
+                true => match self.standbys(range).first().filter(|_| rows_unless.is_none()) {
+                    Some(standby) => Some(record.restored_by(index, *standby)),
+                    None => heirs.next().map(|heir| record.restarted_empty(index, heir, had_data)),
+                },
                 false => self.without_member(index, range, record, leaver, &|_| true),
             };
             let Some(record) = next else { continue };
             changes.touched += u32::from(self.put_range(index, range, record));
             changes.reset += u32::from(is_last && had_data);
+            if let Some((member, serving)) = member.zip(rows_unless).filter(|_| !is_last && !is_kept) {
+                self.stand_by(range, member, serving);
+            }
         }
         changes
     }

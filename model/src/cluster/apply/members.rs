@@ -32,8 +32,9 @@ impl ClusterState {
     pub(super) fn remove_node(&mut self, index: u64, id: NodeId, force: bool) -> Outcome {
         let node = self.existing_node(id)?;
         let (had_data, is_joining) = (node.incarnation.is_some(), node.state == NodeState::Joining);
-        let last_replicas =
-            self.ranges.iter().filter(|record| record.has_member(id) && record.in_sync.len() == 1).count();
+        let only_here =
+            self.range_ids().zip(&self.ranges).filter(|(_, record)| record.has_member(id) && record.in_sync.len() == 1);
+        let last_replicas = only_here.filter(|(range, _)| self.standbys(*range).is_empty()).count();
         let heirs = self.successors_of(id);
         if heirs.is_empty() && (last_replicas > 0 || !is_joining) {
             return Err(Rejection::BadNode(format!(

@@ -9,7 +9,7 @@
 //! - A retried proposal gets its remembered outcome, provided that it arrives within the next [`ANSWERS_MAX`]
 //!   proposals.
 //!
-//! Reading order: this file → `form`, `nodes` → `plan`, `ranges`, `roles` → `loss`, `members` → the rest in any order.
+//! Reading order: this file → `form`, `nodes` → `plan`, `ranges`, `roles` → `loss`, `standbys`, `members` → the rest in any order.
 
 mod access;
 mod audit;
@@ -30,10 +30,12 @@ mod reservations;
 mod revisions;
 mod roles;
 mod settings;
+mod standbys;
 
 pub use nodes::{WEIGHT_MAX, WEIGHT_PLAIN, ZONE_BYTES_MAX};
 pub use settings::{COPIES_MAX, WAIT_MAX_S};
 
+use self::loss::Held;
 use super::{
     audit::Caller,
     command::{Command, Outcome, Proposal, Rejection, RequestId},
@@ -80,10 +82,15 @@ impl ClusterState {
                 self.register(index, *birth, addresses, zone, *weight)
             }
             Command::NodeStart { node, birth, boot, addresses, zone, weight } => {
-                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), None)
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), Held::default())
             }
             Command::NodeResume { node, birth, boot, addresses, zone, weight, saved } => {
-                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), Some(saved))
+                let held = Held { saved: Some(saved), rows_unless: None };
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), held)
+            }
+            Command::NodeReturn { node, birth, boot, addresses, zone, weight, saved, serving } => {
+                let held = Held { saved: saved.as_ref(), rows_unless: Some(serving) };
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), held)
             }
             Command::SetPlan { owners, computed_at, absent } => self.set_plan(index, owners, *computed_at, absent),
             Command::CancelMoves => Ok(self.cancel_moves(index)),

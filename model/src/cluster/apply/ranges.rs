@@ -36,13 +36,15 @@ impl ClusterState {
         })
     }
 
-    /// Removes in-sync members that have stopped serving or are unreachable. The primary is never removed, so the range
+    /// Removes standbys, and in-sync members that have stopped serving or are unreachable. The primary is never removed, so the range
     /// always keeps a member.
     pub(super) fn removed(&mut self, index: u64, changes: &[Change]) -> Reply {
-        self.apply_steps(index, changes, |_, record, change| {
+        let released = self.release_standbys(changes);
+        let removed = self.count_steps(index, changes, |_, record, change| {
             let may_remove = record.in_sync.contains(&change.member) && record.primary != Some(change.member.node);
             may_remove.then(|| record.without(change.member.node))
-        })
+        });
+        Reply::Moved(released + removed)
     }
 
     pub(super) fn hand_over(&mut self, index: u64, moves: &[Move]) -> Reply {
@@ -55,19 +57,31 @@ impl ClusterState {
     pub(super) fn reset(&mut self, index: u64, restarts: &[Restart]) -> Reply {
         self.apply_steps(index, restarts, |state, record, wanted| {
             let has_same_members = record.primary.is_some() && record.in_sync == wanted.members;
-            let may_reset = has_same_members && state.is_active(wanted.to);
-            may_reset.then(|| record.restarted_empty(index, wanted.to, true))
+            match state.standbys(wanted.range).iter().find(|standby| standby.node == wanted.to) {
+                _ if !has_same_members => None,
+                Some(standby) => Some(record.restored_by(index, *standby)),
+                None => state.is_active(wanted.to).then(|| record.restarted_empty(index, wanted.to, true)),
+            }
         })
     }
 
-    /// Applies a command's per-range changes (`steps`), and returns the number that took effect. A change is skipped if
-    /// the range's epoch has changed since the proposal, or if `decide` returns no new layout.
     fn apply_steps<S: Step>(
         &mut self,
         index: u64,
         steps: &[S],
         decide: impl Fn(&Self, &RangeRecord, &S) -> Option<RangeRecord>,
     ) -> Reply {
+        Reply::Moved(self.count_steps(index, steps, decide))
+    }
+
+    /// Applies a command's per-range changes (`steps`), and returns the number that took effect. A change is skipped if
+    /// the range's epoch has changed since the proposal, or if `decide` returns no new layout.
+    fn count_steps<S: Step>(
+        &mut self,
+        index: u64,
+        steps: &[S],
+        decide: impl Fn(&Self, &RangeRecord, &S) -> Option<RangeRecord>,
+    ) -> u32 {
         let mut applied = 0;
         for step in steps {
             let (range, epoch) = step.range_and_epoch();
@@ -76,7 +90,7 @@ impl ClusterState {
                 applied += u32::from(self.put_range(index, range, record));
             }
         }
-        Reply::Moved(applied)
+        applied
     }
 
     /// Returns whether a replica may be added on this node. Active nodes always qualify. From feature level 4 on,
@@ -149,7 +163,7 @@ impl RangeRecord {
     }
 
     /// Returns whether `node` is an in-sync member.
-    pub(super) fn has_member(&self, node: NodeId) -> bool {
+    pub(in crate::cluster) fn has_member(&self, node: NodeId) -> bool {
         self.in_sync.iter().any(|member| member.node == node)
     }
 }

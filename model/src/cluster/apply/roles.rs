@@ -27,6 +27,10 @@ impl ClusterState {
         }
         let before = std::mem::replace(place, record);
         let after = &*place;
+        if after.resets != before.resets || after.pending.is_some() {
+            // Either a standby's rows have been given up, or the primary serves again.
+            self.standbys.remove(&range);
+        }
         if after.resets > before.resets && self.level >= FeatureLevel::RECENT_LOSSES {
             let resets = self.recent_loss.map_or(1, |loss| loss.resets.saturating_add(1));
             self.recent_loss = Some(RecentLoss { resets, index });

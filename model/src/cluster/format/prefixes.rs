@@ -20,6 +20,7 @@ pub(super) fn fits_version_6(state: &ClusterState) -> bool {
         && state.default_lfu_aging.is_none()
         && state.mapped_fields.is_empty()
         && state.removed_automatically.is_empty()
+        && state.standbys.is_empty()
 }
 
 /// Returns whether the fields that version 6 adds are empty.
@@ -46,7 +47,13 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 /// Returns the encoded length of the fields that a version omits.
 fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
     let mut newer = postcard::to_extend(
-        &(&state.unused_backends, &state.default_lfu_aging, &state.mapped_fields, &state.removed_automatically),
+        &(
+            &state.unused_backends,
+            &state.default_lfu_aging,
+            &state.mapped_fields,
+            &state.removed_automatically,
+            &state.standbys,
+        ),
         Vec::new(),
     )?;
     if version <= V5 {

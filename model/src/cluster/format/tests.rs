@@ -339,9 +339,10 @@ fn the_seventh_format_reaches_neither_backups_nor_older_programs() {
     state.default_lfu_aging = Some(crate::config::LfuAging::Dynamic);
     state.mapped_fields.insert((crate::cluster::Owner::Cluster, crate::cluster::Field::RemoveAfterS), 3_600);
     state.removed_automatically.insert(NodeId(5));
+    state.standbys.insert(crate::RangeId(1), vec![crate::cluster::world::member(2, 3)]);
     assert_eq!((hex(&state.to_bytes_for(FeatureLevel::V6).unwrap()), &sixth[..2]), (sixth.clone(), "06"));
     assert_eq!(state.to_saved().unwrap(), backup);
-    let golden = format!("07{}01010101010019901c0105", &sixth[2..]);
+    let golden = format!("07{}01010101010019901c01050101010203", &sixth[2..]);
     assert_eq!(hex(&state.to_bytes().unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
 }

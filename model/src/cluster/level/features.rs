@@ -253,6 +253,8 @@ impl FeatureLevel {
     pub const CHECKED_ROWS: Self = Self::V7;
     /// A replica confirms only rows that its disk has, and nodes report their disks to the leader (rule R6).
     pub const DISK_REPORTS: Self = Self::V7;
+    /// A restarted node with rows becomes a standby of the ranges that nobody serves, instead of delaying its start (rule C10).
+    pub const STANDBYS: Self = Self::V7;
     /// A stale item can be read without counting an access.
     pub const STALE_PEEKS: Self = Self::V7;
     /// A survey by pattern that ends early is extrapolated to the matching records.

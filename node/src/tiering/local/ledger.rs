@@ -3,7 +3,10 @@
 //! It is written to the node's disks before the node acts on a new membership. After a restart, it identifies the rows
 //! that remain from earlier memberships and must be ignored.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use ringhold_backends::{Envelope, Error, Put, Row, RowKey, Stamp};
 use ringhold_engine::Engine;
@@ -64,9 +67,11 @@ fn keys() -> [RowKey; 2] {
 /// Keeps the ledger on this node's disks in step with the cluster state. The housekeeping task owns it.
 #[derive(Debug)]
 pub(crate) struct Disks {
-    /// The rows that the previous incarnation left on disk. They are restored when the first cluster state is applied,
-    /// and this is `None` from then on.
-    leftovers: Option<Vec<LeftoverRows>>,
+    /// The rows that the previous incarnation left on disk. They are dropped when the first cluster state has been applied, or
+    /// when the node is no longer a standby.
+    leftovers: Vec<LeftoverRows>,
+    /// The last cluster state that was applied.
+    previous: Option<Arc<ClusterState>>,
     memberships: Vec<u64>,
     ledger: Ledger,
     is_written: bool,
@@ -79,7 +84,7 @@ impl Disks {
     /// Creates the tracker with the rows that the previous incarnation left on disk.
     pub(crate) fn new(leftovers: Vec<LeftoverRows>) -> Self {
         let (ledger, memberships, floors) = (Ledger::default(), Vec::new(), Vec::new());
-        Self { leftovers: Some(leftovers), memberships, ledger, is_written: true, floors, writes: 0 }
+        Self { leftovers, previous: None, memberships, ledger, is_written: true, floors, writes: 0 }
     }
 
     /// Returns false while a disk lacks the current ledger, in which case the caller must retry
@@ -93,23 +98,58 @@ impl Disks {
     pub(crate) async fn apply_state(
         &mut self,
         (tiering, engine): (&Tiering, &Engine),
-        state: &ClusterState,
+        state: &Arc<ClusterState>,
         me: NodeId,
     ) {
         if tiering.stores.disks().next().is_none() {
             return;
         }
-        let mut leftovers = self.leftovers.take();
         let run = tiering.base.control.incarnation().unwrap_or_default().0;
-        // This start has reset these ranges. A resumed range gets a new epoch too, but keeps its members.
-        let is_reset = |record: &RangeRecord| {
-            record.epoch.0 == run && record.resets > 0 && record.in_sync.iter().all(|member| member.membership.0 == run)
-        };
-        let began = state.primaries_of(me).filter(|(_, record)| leftovers.is_some() && is_reset(record));
-        let inherited: BTreeMap<RangeId, Epoch> = began.map(|(range, record)| (range, record.epoch)).collect();
-        for disk in leftovers.iter_mut().flatten() {
+        let standby_ranges: BTreeSet<_> = state.standby_ranges(me).map(|(range, _)| range).collect();
+        tiering.standby_ranges.lock().extend(&standby_ranges);
+        let inherited = self.inherited(engine, state, (me, run));
+        for disk in &mut self.leftovers {
             disk.set_outdated_rows_aside(tiering, state, &inherited).await;
         }
+        let ledger = self.next_ledger(state, (me, run), &inherited);
+        if !inherited.is_empty() && self.leftovers.iter().any(|disk| disk.ledger.cluster == state.cluster) {
+            self.restore((tiering, engine), state, me, &inherited);
+        }
+        if standby_ranges.is_empty() {
+            self.leftovers = Vec::new();
+        }
+        if std::mem::replace(&mut *tiering.standby_ranges.lock(), standby_ranges.clone()) != standby_ranges {
+            tiering.stores.sweep.notify_one();
+        }
+        self.previous = Some(state.clone());
+        if !self.is_written || ledger != self.ledger {
+            self.ledger = ledger;
+            self.write(tiering).await;
+        }
+    }
+
+    /// Returns the ranges that have just been reset to this node, and whose rows on its disks are complete.
+    fn inherited(&self, engine: &Engine, state: &ClusterState, (me, run): (NodeId, u64)) -> BTreeMap<RangeId, Epoch> {
+        let is_inherited = |range: RangeId, record: &RangeRecord| match record.in_sync[..] {
+            // This start has reset the range.
+            [member] if member.membership.0 == run => self.previous.is_none() && record.epoch.0 == run,
+            // A standby gets its former membership back. The engine already has any other that is older than this start.
+            [member] => member.membership.0 < run && engine.membership(range) != Some(member.membership),
+            _ => false,
+        };
+        let reset = state.primaries_of(me).filter(|(_, record)| !self.leftovers.is_empty() && record.resets > 0);
+        reset
+            .filter(|(range, record)| is_inherited(*range, record))
+            .map(|(range, record)| (range, record.epoch))
+            .collect()
+    }
+
+    fn next_ledger(
+        &mut self,
+        state: &ClusterState,
+        (me, run): (NodeId, u64),
+        inherited: &BTreeMap<RangeId, Epoch>,
+    ) -> Ledger {
         let mut ledger = Ledger {
             cluster: state.cluster,
             namespaces: state.namespaces.values().map(|record| record.name.clone()).collect(),
@@ -117,40 +157,48 @@ impl Disks {
         };
         ledger.floors.resize(state.ranges.len(), 0);
         self.memberships.resize(state.ranges.len(), 0);
-        let known = leftovers.iter().flatten().filter(|leftovers| leftovers.ledger.cluster == state.cluster);
-        let known: Vec<&Ledger> = known.map(|leftovers| &leftovers.ledger).collect();
+        let known = self.leftovers.iter().map(|disk| &disk.ledger).filter(|ledger| ledger.cluster == state.cluster);
         for (at, record) in state.ranges.iter().enumerate() {
-            let member = record.in_sync.iter().chain(&record.pending).find(|member| member.node == me);
+            let range = RangeId(at as u16);
+            let member = record
+                .in_sync
+                .iter()
+                .chain(&record.pending)
+                .chain(state.standbys(range))
+                .find(|member| member.node == me);
             let membership = member.map_or(0, |member| member.membership.0);
             if membership != 0 && membership != self.memberships[at] {
-                let range = RangeId(at as u16);
-                let before = known.iter().map(|ledger| ledger.floor(range)).filter(|floor| *floor != u64::MAX).max();
-                // A membership from before this incarnation has been resumed (rule C7).
+                let before = known.clone().map(|ledger| ledger.floor(range)).filter(|floor| *floor != u64::MAX).max();
+                // A membership from before this incarnation has been resumed (rule C7), or is that of a standby.
                 let keeps_rows = inherited.contains_key(&range) || membership < run;
                 ledger.floors[at] = before.filter(|_| keeps_rows).unwrap_or(membership);
             }
             self.memberships[at] = membership;
         }
-        if !inherited.is_empty() && !known.is_empty() {
-            // Restore the rows under a view in which their ranges have no pending members. Restored records produce no
-            // effects, so a fill that had already begun would miss them. The fills start afterwards and include them.
-            let mut alone = state.clone();
-            inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
-            engine.apply_view(&alone, me, tiering.base.clock.now());
-            // Some restored rows are written again at once, and must stay encrypted.
-            tiering.stores.codec.apply_state(state, engine);
-            let leftovers = leftovers.into_iter().flatten();
-            let items: u64 = leftovers.map(|leftovers| leftovers.restore((tiering, engine), &alone, &inherited)).sum();
-            tracing::info!(
-                items,
-                ranges = inherited.len(),
-                "loaded the items that the previous run left on this node's disk"
-            );
-        }
-        if !self.is_written || ledger != self.ledger {
-            self.ledger = ledger;
-            self.write(tiering).await;
-        }
+        ledger
+    }
+
+    /// Restores the rows of the `inherited` ranges, under a view in which these have no pending members. Restored records produce
+    /// no effects, so a fill that had already begun would miss them. The fills start afterwards and include them.
+    fn restore(
+        &self,
+        (tiering, engine): (&Tiering, &Engine),
+        state: &ClusterState,
+        me: NodeId,
+        inherited: &BTreeMap<RangeId, Epoch>,
+    ) {
+        // A standby already holds a lease. Its view keeps the previous index, so that requests for these ranges wait.
+        let mut alone = self.previous.as_deref().unwrap_or(state).clone();
+        inherited.keys().for_each(|range| alone.adopt_alone(*range, state));
+        engine.apply_view(&alone, me, tiering.base.clock.now());
+        // Some restored rows are written again at once, and must stay encrypted.
+        tiering.stores.codec.apply_state(&alone, engine);
+        let items: u64 = self.leftovers.iter().map(|disk| disk.restore((tiering, engine), &alone, inherited)).sum();
+        tracing::info!(
+            items,
+            ranges = inherited.len(),
+            "loaded the items that the previous run left on this node's disk"
+        );
     }
 
     pub(crate) async fn write(&mut self, tiering: &Tiering) {

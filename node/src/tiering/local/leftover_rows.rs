@@ -1,7 +1,7 @@
 //! Restores the rows that the previous incarnation left on this node's disks.
 //!
-//! They are read before the node joins the cluster, and restored only in ranges of which this node was the last member.
-//! That member had every acknowledged write, and so did its disk (see `replicas`).
+//! They are read before the node joins the cluster, and restored only in ranges of which this node was the last member or
+//! a standby. Such a node had every acknowledged write, and so did its disk (see `replicas`).
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -219,7 +219,7 @@ impl LeftoverRows {
     /// Restores the valid rows of `ranges`, in which this node is the only member, and discards those that it cannot
     /// decrypt. Returns the number of restored items.
     pub(super) fn restore(
-        self,
+        &self,
         (tiering, engine): (&Tiering, &Engine),
         state: &ClusterState,
         ranges: &BTreeMap<RangeId, Epoch>,

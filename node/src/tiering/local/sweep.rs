@@ -60,12 +60,14 @@ async fn lock_orphans<'a>(
     // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
     // would be mistaken for an orphan.
     let locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
+    let (state, standby_ranges) = (tiering.base.control.state(), tiering.standby_ranges.lock());
     let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {
             Rows::Of(_) => engine.names_row_in_folder(*location, &key.key, stamp.number, is_separate(&key.namespace)),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
         };
-        stamp.cluster != cluster || !(is_named || is_spared(engine, *location))
+        stamp.cluster != cluster
+            || !(is_named || is_spared(engine, *location) || standby_ranges.contains(&state.range_of(location.hash)))
     };
     let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
     Some((orphans, locks))

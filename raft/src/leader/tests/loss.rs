@@ -236,6 +236,26 @@ fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
 }
 
 #[test]
+fn a_lost_range_goes_to_its_standby_and_waits_for_one_that_restarts() {
+    let mut world = World::of(3, "12>12");
+    world.keeps_members();
+    world.state.level = FeatureLevel::STANDBYS;
+    let (node, record) = (NodeId(2), world.node(2).clone());
+    let (birth, boot, addresses, zone) = (record.birth, record.boot + 1, record.addresses, record.zone);
+    let command =
+        Command::NodeReturn { node, birth, boot, addresses, zone, weight: 100, saved: None, serving: Vec::new() };
+    let proposal = ringhold_model::cluster::Proposal { request: Default::default(), command };
+    world.state.apply(world.state.applied + 1, &proposal).unwrap();
+    world.node(2).incarnation = record.incarnation;
+    world.dies(1, 30_000);
+    assert_eq!(due_resets(&world), ["0:2"]);
+    world.dies(2, 0);
+    assert_eq!(due_resets(&world), [""; 0]);
+    world.dies(2, 30_000);
+    assert_eq!(due_resets(&world), ["0:3"]);
+}
+
+#[test]
 fn a_range_waits_ten_times_as_long_for_a_member_that_responds() {
     let resets_and_warnings = |down_ms, silent_ms| {
         let mut world = World::of(3, "12>12");

@@ -13,4 +13,5 @@ mod properties;
 mod ranges;
 mod reservations;
 mod settings;
+mod standbys;
 mod starts;

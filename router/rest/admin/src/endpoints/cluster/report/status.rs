@@ -221,6 +221,12 @@ fn placement(view: &ClusterView<'_>) -> Vec<RangeGroup> {
             is_serving: record.primary.is_some_and(|primary| view.reports.serves(primary)),
             is_under_replicated: record.primary.is_some() && live_replicas(record, &living) < wanted,
             ranges: 0,
+            standbys: view
+                .state
+                .standbys(ringhold_model::RangeId(range as u16))
+                .iter()
+                .map(|standby| standby.node.0)
+                .collect(),
         };
         *groups.entry(group).or_default() += 1;
     }

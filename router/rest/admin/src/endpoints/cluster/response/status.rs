@@ -205,6 +205,9 @@ pub struct RangeGroup {
     pub is_under_replicated: bool,
     /// The number of ranges.
     pub ranges: usize,
+    /// The ids of the restarted nodes that have these ranges' stored items on disk, and restore them unless a replica returns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub standbys: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
