@@ -73,6 +73,11 @@ pub(crate) fn system_time_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
+/// Returns the Unix time in milliseconds that this node goes by.
+pub(crate) fn agreed_ms(shared: &Shared) -> u64 {
+    shared.agreed_time.corrected(own_offset_ms(shared)) + shared.agreed_time.origin().elapsed().as_millis() as u64
+}
+
 /// Compares the clocks, and publishes the agreed time and the warning.
 async fn update(shared: &Shared) -> Verdict {
     let electors = electors(shared);

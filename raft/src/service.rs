@@ -87,6 +87,7 @@ impl Service for Control {
             Method::LevelReport => Handled::later(async move { encode(&shared.level_report()) }),
             Method::Probe => self.probe(call.hello.from, &body),
             Method::Links => Handled::later(async move { encode(&shared.probes.links()) }),
+            Method::AgreedTime => Handled::later(async move { encode(&crate::clock_check::agreed_ms(&shared)) }),
             Method::StopSignal => Handled::later(async move { encode(&shared.stop_signal_ms.get()) }),
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::respond(&shared, request, call.hello.level)) {

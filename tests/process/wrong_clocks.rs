@@ -69,3 +69,26 @@ async fn two_nodes_that_disagree_start_and_warn_until_they_agree() {
     wait::until("the warning to end", async || fleet.log(second).contains("clock no longer differs").then_some(()))
         .await;
 }
+
+#[tokio::test]
+async fn a_router_with_a_wrong_clock_imports_and_exports_with_the_right_ttls() {
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    api.patch("/api/cache/config", &json!({"default_ttl": 3_600})).await.ok();
+    store(&api, "memory", 60).await;
+    let environment = Clock::ahead(&fleet.folder().join("clock"), 7_200).environment();
+    let environment: Vec<_> = environment.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    let wrong = fleet.add_router(&[], &environment).await;
+    let (wrong, right_export) = (fleet.api_of(wrong), api.get("/api/cache/export").await.ok());
+    let wrong_export = wait::until("the router to learn the time", async || {
+        let export = wrong.get("/api/cache/export").await.json();
+        let now = api.get("/api/cache/export").await.ok();
+        export["exported_at"].as_str().is_some_and(|time| Some(time) <= now["exported_at"].as_str()).then_some(export)
+    })
+    .await;
+    for (importer, export) in [(&wrong, right_export), (&api, wrong_export)] {
+        api.post("/api/cache/invalidate", &json!({"pattern": "k*"})).await.ok();
+        importer.post("/api/cache/import", &export).await.ok();
+        assert_ttls(&fleet, "memory").await;
+    }
+}

@@ -170,6 +170,8 @@ methods! {
     StopSignal = 26,
     /// Tells the leader about the caller's disk, and returns nothing. Needs feature level 7 (control channel).
     ReportDisk = 27,
+    /// Returns the Unix time in milliseconds by which the node judges TTLs. Needs feature level 7 (control channel).
+    AgreedTime = 28,
     /// Raises one fence for several removals by tag or pattern. Needs feature level 6 (data channel).
     SharedFence = 66,
     /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
@@ -233,6 +235,7 @@ impl Method {
             | Self::CheckTokens
             | Self::StopSignal
             | Self::ReportDisk
+            | Self::AgreedTime
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate

@@ -255,6 +255,8 @@ impl FeatureLevel {
     pub const DISK_REPORTS: Self = Self::V7;
     /// A restarted node with rows becomes a standby of the ranges that nobody serves, instead of delaying its start (rule C10).
     pub const STANDBYS: Self = Self::V7;
+    /// Routers ask a node for the agreed time.
+    pub const ROUTER_TIME: Self = Self::V7;
     /// A stale item can be read without counting an access.
     pub const STALE_PEEKS: Self = Self::V7;
     /// A survey by pattern that ends early is extrapolated to the matching records.

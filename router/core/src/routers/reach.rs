@@ -3,22 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
-    NodeId,
-    wire::{Channel, ProbeReply, RouterReach, decode},
+    FeatureLevel, NodeId,
+    wire::{Channel, Method, ProbeReply, RouterReach, decode},
 };
-use ringhold_rpc::{Callers, CallersOptions, Probes, Ticks};
+use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline, Probes, Ticks};
 
-use crate::shared::Shared;
+use crate::{clock::ROUND_TRIP_MAX, shared::Shared};
 
 /// The number of consecutive rounds in which the nodes must agree. Routers notice a node's crash or return in different
 /// rounds, and a router with a better claim must be seen by the others before it takes their place.
 const ROUNDS_MIN: u32 = 3;
 
-/// Probes all nodes periodically. It never completes.
+/// The number of rounds after which the router asks for the nodes' time again.
+const TIME_EVERY: u32 = 10;
+
+/// Probes all nodes periodically, and follows their time. It never completes.
 pub async fn probe_nodes(shared: &Shared, callers: Callers) {
     shared.view.newer_than(0).await;
     let (ticks, probes) = (Ticks::default(), shared.view.probes());
     let (mut report, mut agreed_rounds) = (None::<RouterReach>, 0_u32);
+    let mut time_due_in = 0_u32;
     loop {
         let view = shared.view.load_full();
         callers.identify(CallersOptions { cluster: view.state.cluster, from: None });
@@ -28,7 +32,12 @@ pub async fn probe_nodes(shared: &Shared, callers: Callers) {
             .iter_mut()
             .for_each(|report| report.is_ready = shared.view.status().leader.is_some() && !shared.is_leaving());
 
-        let responses = probes.round(&nodes, report.as_ref()).await.into_iter();
+        let teller = nodes.iter().find(|(node, _)| !probes.is_failing(**node));
+        let teller = teller.filter(|_| time_due_in == 0 && view.state.level >= FeatureLevel::ROUTER_TIME);
+        let (responses, has_time) =
+            tokio::join!(probes.round(&nodes, report.as_ref()), ask_time(shared, teller.map(|(_, caller)| caller)));
+        time_due_in = if has_time { TIME_EVERY } else { time_due_in.saturating_sub(1) };
+        let responses = responses.into_iter();
         let replies: BTreeMap<NodeId, ProbeReply> =
             responses.filter_map(|(node, bytes)| Some((node, decode(&bytes).ok()?))).collect();
         let unreached: BTreeSet<NodeId> = nodes.keys().copied().filter(|node| probes.is_failing(*node)).collect();
@@ -45,4 +54,11 @@ pub async fn probe_nodes(shared: &Shared, callers: Callers) {
         });
         ticks.next(Probes::INTERVAL).await;
     }
+}
+
+/// Asks a node for the agreed time, and returns whether it has responded.
+async fn ask_time(shared: &Shared, node: Option<&Caller>) -> bool {
+    let (Some(node), sent) = (node, tokio::time::Instant::now()) else { return false };
+    let response = node.call_typed(Method::AgreedTime, &(), Deadline::after(ROUND_TRIP_MAX)).await;
+    response.map(|time_ms| shared.view.clock.set(time_ms, sent)).is_ok()
 }

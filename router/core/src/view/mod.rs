@@ -23,7 +23,7 @@ use ringhold_rpc::{Deadline, Probes};
 use tokio::sync::watch;
 
 use self::{node_troubles::NodeTroubles, recent_holds::RecentHolds, warm_ups::WarmUpReads};
-use crate::identity::Keys;
+use crate::{clock::ClusterClock, identity::Keys};
 
 /// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
 /// moves.
@@ -224,6 +224,7 @@ pub struct ViewCell {
     pub(crate) recent_holds: Arc<RecentHolds>,
     pub(crate) troubles: Arc<NodeTroubles>,
     probes: Arc<Probes>,
+    pub(crate) clock: Arc<ClusterClock>,
     warm_up_reads: Arc<WarmUpReads>,
 }
 
@@ -249,6 +250,7 @@ impl ViewCell {
             recent_holds: Arc::default(),
             troubles: Arc::default(),
             probes: Arc::default(),
+            clock: Arc::default(),
             warm_up_reads: Arc::default(),
         }
     }
@@ -268,6 +270,11 @@ impl ViewCell {
     /// Returns the cluster status that the last polled node reported.
     pub fn status(&self) -> Arc<NodeStatus> {
         self.status.load_full()
+    }
+
+    /// Returns the Unix time in milliseconds by which the nodes judge TTLs.
+    pub fn agreed_ms(&self) -> u64 {
+        self.clock.now_ms()
     }
 
     /// Returns the results of the router's probes of the nodes.

@@ -17,7 +17,7 @@ use super::{
     stepwise::Stepwise,
 };
 use crate::{
-    cache::{Applied, Cache, Failure, Reason, wall_ms},
+    cache::{Applied, Cache, Failure, Reason},
     usage::Reservation,
 };
 
@@ -109,8 +109,11 @@ pub struct Transaction<'a> {
 impl<'a> Transaction<'a> {
     /// Creates a transaction without keys. `is_write` is whether it may write.
     pub fn new(cache: &'a Cache, terms: Terms<'a>, is_write: bool, isolation: Isolation) -> Self {
-        let environment =
-            Environment { now_ms: wall_ms(), seed: rand::random(), value_bytes_max: terms.value_bytes_max };
+        let environment = Environment {
+            now_ms: cache.dispatcher.view.agreed_ms(),
+            seed: rand::random(),
+            value_bytes_max: terms.value_bytes_max,
+        };
         Self {
             cache,
             terms,

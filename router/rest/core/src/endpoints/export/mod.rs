@@ -21,7 +21,7 @@ use http::{
 };
 use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, omitted::Omitted, wire::ScanContent};
 use ringhold_router_core::{
-    cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope, wall_ms},
+    cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope},
     usage,
 };
 use ringhold_rpc::Deadline;
@@ -140,7 +140,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         namespace: api.namespace(headers, input.deadline, CallKind::Read).await?,
         backend: api.backend_now(backend),
         pattern: pattern.clone(),
-        started_ms: wall_ms(),
+        started_ms: api.shared.view.agreed_ms(),
         items: 0,
         omitted: None,
         coverage: Coverage::default(),
@@ -218,7 +218,7 @@ impl Export {
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
         // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,
         // so a later one would extend the items' lifetime whenever a node responds slowly.
-        let now_ms = wall_ms();
+        let now_ms = self.api.shared.view.agreed_ms();
         let page = self.api.cache.page(request, self.api.deadline()).await?;
         let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;
         let source = Source { backend: self.backend, strategy: configured, now_ms };

@@ -7,7 +7,7 @@ use ringhold_model::{
     FeatureLevel, Generation, config::Backend, members::split_deadlines, omitted::Omitted, wire::Action,
 };
 use ringhold_router_core::{
-    cache::{One, Outcome, Reads, wall_ms},
+    cache::{One, Outcome, Reads},
     usage,
 };
 use serde::Deserialize;
@@ -81,7 +81,7 @@ impl Import<'_> {
         let _step = usage::scope();
         let mut buffered = std::mem::take(&mut self.buffered);
         self.buffered_bytes = 0;
-        self.terms.now_ms = wall_ms();
+        self.terms.now_ms = self.api.shared.view.agreed_ms();
         let mut valid = Vec::with_capacity(buffered.len());
         let surroundings = Surroundings::new(&self.api.shared, self.namespace_name, self.query);
         let names = request::ITEM.within(&surroundings);

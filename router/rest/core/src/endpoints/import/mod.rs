@@ -24,7 +24,7 @@ use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use http_body_util::BodyExt;
 use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder, wire::Condition};
 use ringhold_router_core::{
-    cache::{self, Evicted, Evictions, Permission, Reach, Scope, wall_ms},
+    cache::{self, Evicted, Evictions, Permission, Reach, Scope},
     usage::{self, Reservation},
 };
 use serde::Deserialize;
@@ -195,7 +195,7 @@ impl<'c> Import<'c> {
             if_absent,
             mode,
             capacity: CapacityCheck::new(api, namespace, if_absent),
-            terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes },
+            terms: Terms { now_ms: api.shared.view.agreed_ms(), exported_at_ms: None, takes_bytes },
             awaits_closing_line: false,
             prepended_lines: 0,
             layout: None,
