@@ -137,7 +137,7 @@ async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Wa
         items: stats.as_ref().map_or(0, |stats| stats.total_records),
         bytes: stats.as_ref().map_or(0, |stats| stats.total_bytes),
         checks,
-        warnings: warnings.current(&node.base),
+        warnings: warnings.current(&node.base, &node.tiering),
         notes: warnings.notes(&node.base),
     })
 }

@@ -153,3 +153,24 @@ async fn an_old_copy_of_a_store_brings_nothing_back() {
         assert!(if has_copy { found < left } else { found == left }, "{found} of {left} with {replicas} replicas");
     }
 }
+
+#[tokio::test]
+async fn a_corrupt_store_fails_no_read_and_is_refilled_after_its_files_are_removed() {
+    let (mut fleet, _) = start(0).await;
+    let api = fleet.api();
+    store(&api, "database", ITEMS).await;
+    let corrupt = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], timeout=30); db.execute('PRAGMA writable_schema=ON'); \
+                   db.execute(\"UPDATE sqlite_master SET sql = 'CREATE nonsense' WHERE name = 'ringhold_items'\"); \
+                   db.execute('PRAGMA schema_version=1000'); db.commit()";
+    let file = fleet.members[2].data.join("cache.db");
+    assert!(std::process::Command::new("python3").args(["-c", corrupt]).arg(file).status().unwrap().success());
+    assert_eq!(stored(&api, "database").await, ITEMS);
+    assert!(cli(&fleet, "doctor").contains("has failed a read"));
+
+    fleet.terminate(2);
+    sqlite_files(&fleet, 2).iter().for_each(|file| fs::remove_file(file).unwrap());
+    resume(&mut fleet, &[2]).await;
+    assert!(!cli(&fleet, "doctor").contains("has failed a read"));
+    assert_eq!(fleet.terminate(0).code(), Some(0));
+    assert_eq!(stored(&api, "database").await, ITEMS);
+}

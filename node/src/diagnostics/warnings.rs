@@ -16,6 +16,7 @@ use crate::{
     options::{IgnoredSettings, MachineWarnings},
     persist,
     stop_timeout::StopTimeout,
+    tiering::Tiering,
 };
 
 /// The sources of a node's warnings and notes, which the embedding program provides.
@@ -35,13 +36,14 @@ pub(crate) struct Warnings {
 
 impl Warnings {
     /// Returns all warnings that currently apply.
-    pub(crate) fn current(&self, base: &Base) -> Vec<String> {
+    pub(crate) fn current(&self, base: &Base, tiering: &Tiering) -> Vec<String> {
         let control = &base.control;
         let foreign = control.foreign_peers().into_iter().map(|address| about_foreign_peer(base, &address));
         let settings = self.about_settings(base).unwrap_or_default();
         let mut machine = (self.machine)(max_memory(&control.state()));
         machine.extend(self.memory.as_deref().and_then(resident::warning));
         machine.extend(self.volume.warning());
+        machine.extend(tiering.disk_warnings());
         machine.extend(base.overload.warnings());
         machine.extend(control.clock_warning());
         machine.extend(control.leader_warnings());

@@ -14,7 +14,7 @@ pub(super) fn report(node: &Node, request: DiagnosisRequest) -> Option<Diagnosis
     let warnings = node.diagnostics.warnings.get().filter(|_| request.with_warnings);
     Some(Diagnosis {
         has_lease: node.base.control.lease().holds_now(),
-        warnings: warnings.map(|warnings| warnings.current(&node.base)).unwrap_or_default(),
+        warnings: warnings.map(|warnings| warnings.current(&node.base, &node.tiering)).unwrap_or_default(),
         losses: engine.losses(now),
         events: node.diagnostics.events.recent(now.wall_ms),
         spaces: if request.with_spaces { engine.space_reads(request.namespace, now) } else { Vec::new() },

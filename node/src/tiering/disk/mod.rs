@@ -16,15 +16,20 @@ use std::{
 };
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use ringhold_backends::{
     CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource, row::is_tombstone,
 };
+use tokio::time::Instant;
 
 use self::{
     floor::Floor,
     stall::{Outcome, Stall},
 };
 use super::write_health::PROBE_FOLDER;
+
+/// The time for which a failed read is reported.
+const REPORTED_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The state that a wrapped driver shares with the node's tasks. The atomics are independent of each other, and so relaxed.
 #[derive(Debug, Default)]
@@ -36,6 +41,8 @@ pub(crate) struct DiskState {
     missing: AtomicU64,
     /// The number of all signs up to which the missing rows have been restored.
     repaired: AtomicU64,
+    /// The time and the error of the last read that failed.
+    failed_read: Mutex<Option<(Instant, String)>>,
     floor: Floor,
     stall: Stall,
 }
@@ -44,6 +51,15 @@ impl DiskState {
     /// Records that the disk lacks a row, and so may lack others.
     pub(super) fn note_missing_row(&self) {
         self.missing.fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn note_failed_read(&self, error: &Error) {
+        *self.failed_read.lock() = Some((Instant::now(), error.to_string()));
+    }
+
+    /// Returns the error of the last read that failed, if that was recent.
+    pub(super) fn failed_read(&self) -> Option<String> {
+        self.failed_read.lock().clone().filter(|(at, _)| at.elapsed() < REPORTED_FOR).map(|(_, error)| error)
     }
 
     /// Returns for how long the disk has taken none of the writes that it was given, and the size of a row to test it with.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringhold_backends::{RowKey, Stamp, row::value_in};
+use ringhold_backends::{Error, RowKey, Stamp, row::value_in};
 use ringhold_engine::{Block, Engine, Executed, Item, Outcome, RecordLocation};
 use ringhold_model::{
     Version,
@@ -43,6 +43,26 @@ impl LocalKey<'_> {
     pub(crate) async fn read(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
         let _locks = self.lock(deadline).await?;
         self.read_locked(store, deadline).await
+    }
+
+    /// Handles an `error` in reading an item's row. If that row is on this node's disk, another replica supplies the value.
+    pub(crate) async fn read_elsewhere(
+        &self,
+        store: &Store,
+        item: &Item,
+        error: Error,
+        deadline: Deadline,
+    ) -> Result<Item, Fault> {
+        if !store.is_shared() && matches!(error, Error::Down(_) | Error::Refused(_)) {
+            store.disk.note_failed_read(&error);
+            // Only the primary asks, so that two nodes with failing disks do not ask each other.
+            if self.engine.leads(self.location)
+                && let Ok(Some(value)) = fetch_from_replicas(self, item.block.version(), deadline).await
+            {
+                return Ok(Item { block: item.block.with_value(&value), ..item.clone() });
+            }
+        }
+        Err(fault_of(store.backend(), error, false))
     }
 
     /// Returns whether this node holds the record but its disk has lost the value.

@@ -28,6 +28,19 @@ pub(super) async fn run(tiering: &Tiering) {
     tokio::join!(probes, report_sickness(tiering), report_room(tiering));
 }
 
+impl Tiering {
+    /// Returns a warning about each store on this node's disk that has recently failed a read.
+    pub(crate) fn disk_warnings(&self) -> impl Iterator<Item = String> {
+        self.stores.disks().filter_map(|store| {
+            let (name, error) = (self.stores.name(store), store.disk.failed_read()?);
+            Some(format!(
+                "the store `{name}` on this node's disk has failed a read: {error}. Check the disk. If the store is corrupt, stop the \
+                 node, move the store's files away and start it again; the other replicas refill it"
+            ))
+        })
+    }
+}
+
 async fn probe_stalls(tiering: &Tiering, store: &Store) {
     loop {
         tiering.base.pace.next(INTERVAL).await;

@@ -10,7 +10,6 @@ use ringhold_model::{
 };
 
 use super::{Serving, WritePath, rows::filled};
-use crate::tiering::fault_of;
 
 impl Serving<'_> {
     /// Loads the values of the hits in `outcomes` that have no cached value.
@@ -56,7 +55,7 @@ impl Serving<'_> {
                     Outcome::Hit(found)
                 }
                 Ok(None) => self.current(&ops[at]).await.unwrap_or_else(Outcome::Failed),
-                Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
+                Err(error) => self.read_elsewhere(&ops[at], item, error).await,
             };
         }
         Ok(outcomes)

@@ -57,7 +57,10 @@ impl ExternalPage<'_> {
             }
             let loaded = match body.map(|body| filled(store, &item, &body?, stamp)) {
                 Ok(None) if !store.is_shared() => self.read_again(tiering, store, &item, deadline).await,
-                loaded => loaded.map_err(|error| fault_of(store.backend(), error, false)),
+                Ok(loaded) => Ok(loaded),
+                Err(error) => {
+                    self.key_of(tiering, &item)?.read_elsewhere(store, &item, error, deadline).await.map(Some)
+                }
             };
             match loaded {
                 Err(Fault::Unreadable(why)) => {
@@ -92,6 +95,11 @@ impl ExternalPage<'_> {
         Ok(self.page.items.iter().map(|item| &item.block).filter(|block| is_wanted(block)).map(key).collect())
     }
 
+    fn key_of<'a>(&self, tiering: &'a Tiering, item: &'a Item) -> Result<LocalKey<'a>, Fault> {
+        let location = RecordLocation { namespace: self.namespace, backend: self.backend, hash: item.hash };
+        Ok(LocalKey { tiering, engine: tiering.engine().ok_or(Fault::NotFormed)?, location, key: item.block.key() })
+    }
+
     /// Re-reads an item whose local row has been lost, or overwritten since the page was built.
     async fn read_again(
         &self,
@@ -100,9 +108,7 @@ impl ExternalPage<'_> {
         item: &Item,
         deadline: Deadline,
     ) -> Result<Option<Item>, Fault> {
-        let engine = tiering.engine().ok_or(Fault::NotFormed)?;
-        let location = RecordLocation { namespace: self.namespace, backend: self.backend, hash: item.hash };
-        match (LocalKey { tiering, engine, location, key: item.block.key() }).read(store, deadline).await? {
+        match self.key_of(tiering, item)?.read(store, deadline).await? {
             Outcome::Hit(item) => Ok(Some(item)),
             Outcome::Failed(fault) => Err(fault),
             _ => Ok(None),

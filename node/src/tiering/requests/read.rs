@@ -1,6 +1,6 @@
 //! Reads items from an external backend, and reconciles a stub with its row when their stamps differ.
 
-use ringhold_backends::RowKey;
+use ringhold_backends::{Error, RowKey};
 use ringhold_engine::{Engine, Item, Outcome};
 use ringhold_model::{
     value::Stub,
@@ -39,13 +39,19 @@ impl Serving<'_> {
         let bodies = self.store.get_each(&keys, self.deadline).await;
         for ((at, stub), body) in stubs.into_iter().zip(bodies) {
             let Outcome::Hit(item) = &outcomes[at] else { continue };
-            let item = body.map(|body| body.and_then(|body| filled(self.store, item, &body, self.stamp(stub.stamp))));
-            outcomes[at] = match item {
-                Ok(Some(item)) => Outcome::Hit(item),
+            let found = body.map(|body| body.and_then(|body| filled(self.store, item, &body, self.stamp(stub.stamp))));
+            outcomes[at] = match found {
+                Ok(Some(found)) => Outcome::Hit(found),
                 Ok(None) => self.reread(&ops[at]).await.unwrap_or_else(Outcome::Failed),
-                Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
+                Err(error) => self.read_elsewhere(&ops[at], item, error).await,
             };
         }
+    }
+
+    /// Handles an `error` in reading an item's row.
+    pub(super) async fn read_elsewhere(&self, op: &PointOp<'_>, item: &Item, error: Error) -> Outcome {
+        let found = self.local_key(op).read_elsewhere(self.store, item, error, self.deadline).await;
+        found.map_or_else(Outcome::Failed, Outcome::Hit)
     }
 
     async fn reread(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
