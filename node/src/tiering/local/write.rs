@@ -14,7 +14,8 @@ use crate::tiering::{Tiering, journal_folder};
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Pause after the disk has rejected a write.
 const PAUSE: Duration = Duration::from_millis(500);
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of a background write. It allows for the largest values on a busy machine.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum number of record locations that one caller writes at the same time.
 const LOCATIONS_MAX: usize = 256;
 /// Number of concurrent batches, which lets the disk combine their syncs. It divides the number of key locks, so
