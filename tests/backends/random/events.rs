@@ -13,6 +13,7 @@ use rand::{
     seq::{IndexedRandom, SliceRandom},
 };
 use ringhold_harness::{
+    disk::Disk,
     oracle::items::{Outage, Strategy},
     wait,
 };
@@ -52,6 +53,8 @@ pub enum Event {
     AbsenceInMaintenance,
     Join,
     Drain,
+    HangingDisk,
+    FullDisk,
 }
 
 impl Event {
@@ -74,6 +77,8 @@ impl Event {
             Self::AbsenceInMaintenance,
             Self::Join,
             Self::Drain,
+            Self::HangingDisk,
+            Self::FullDisk,
         ];
         if let Ok(names) = std::env::var("RINGHOLD_EVENTS") {
             let named = |name| all.into_iter().find(|event| format!("{event:?}") == name);
@@ -132,6 +137,8 @@ impl Run {
             Event::AbsenceInMaintenance => self.remove_during_absence(node).await,
             Event::Join => self.under_load(Nodes::join).await,
             Event::Drain => self.under_load(async |nodes| nodes.drain(node).await).await,
+            Event::HangingDisk => self.sicken(node, Disk::set_stalled).await,
+            Event::FullDisk => self.sicken(node, Disk::set_full).await,
         }
     }
 
@@ -323,6 +330,26 @@ impl Run {
             tokio::time::sleep(PACE).await;
         }
         false
+    }
+
+    /// Writes must succeed beside a sick disk, and survive a crash of all nodes that comes before its repair.
+    async fn sicken(&mut self, node: usize, set_sick: fn(&Disk, bool)) {
+        self.nodes.stop(&[node]).await;
+        let disk = self.nodes.start_on_test_disk(node, if self.random.random_bool(0.7) { "cache" } else { "journal" });
+        self.nodes.settle().await;
+        self.nodes.note(&format!("the disk of node {node} is sick"));
+        set_sick(&disk, true);
+        self.insist("a write beside a sick disk", async |tenant| {
+            tenant.book.has_quota || tenant.set_batch(&KEYS[..4], None).await
+        })
+        .await;
+        self.round(4).await;
+        if self.random.random() {
+            self.kill(&self.nodes.members.clone());
+        }
+        self.nodes.note("the disk works again");
+        set_sick(&disk, false);
+        self.nodes.start_all_but(&[]);
     }
 
     /// Removals must succeed without the absent node, and its disk must not bring their items back.

@@ -3,7 +3,7 @@
 use std::{future::ready, ops::RangeInclusive, time::Instant};
 
 use reqwest::Method;
-use ringhold_harness::{client::Api, clock::Clock, fleet::Fleet, server::Server, status, wait};
+use ringhold_harness::{client::Api, clock::Clock, disk::Disk, fleet::Fleet, server::Server, status, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -84,6 +84,17 @@ impl Nodes {
         self.fleet.members[node].environment = [self.environment(), clock.environment()].concat();
         self.fleet.start_nodes(&[node]);
         clock
+    }
+
+    /// Starts a node on which the stores whose paths begin with `name` can be made to hang or fill up.
+    pub fn start_on_test_disk(&mut self, node: usize, name: &str) -> Disk {
+        let folder = self.fleet.folder().join(format!("disk-{}", self.transcript.len()));
+        std::fs::create_dir(&folder).unwrap();
+        let disk = Disk::several(&folder, 1).remove(0);
+        let stores = ("ONLY_PATHS_WITH".into(), format!("data-{node}/{name}"));
+        self.fleet.members[node].environment = [self.environment(), disk.environment(), vec![stores]].concat();
+        self.fleet.start_nodes(&[node]);
+        disk
     }
 
     pub fn kill(&mut self, nodes: &[usize]) {
