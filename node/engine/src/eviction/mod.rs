@@ -14,7 +14,7 @@
 //! cluster state is applied, or the lease would expire meanwhile. The rest move in the background.
 //!
 //! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `evict_record` (evicting it), then the
-//! exemptions `reserved`, `structures` and `large`, and finally `listing` with `sample` (role changes) and `switch`
+//! exemptions `pinned`, `reserved`, `structures` and `large`, and finally `listing` with `sample` (role changes) and `switch`
 //! (config changes). `idle` only speeds up `victim` on a node with many pools.
 
 pub(super) mod cause;
@@ -22,6 +22,7 @@ pub(super) mod evict_record;
 mod idle;
 pub(super) mod large;
 pub(super) mod listing;
+mod pinned;
 pub(super) mod reserved;
 pub(super) mod room;
 pub(super) mod sample;

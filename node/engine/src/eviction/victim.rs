@@ -58,6 +58,16 @@ struct EvictionContext<'a> {
 }
 
 impl Engine {
+    /// Returns whether an eviction from `pools` must spare the items whose values are only in their write store. `limit` is the
+    /// pool whose own limit is reached, or `None` for the node's.
+    ///
+    /// Such items are evicted when there are too many of them, but not because pinned values leave no other victim (rule R5).
+    pub(crate) fn spares_stored_items(&self, limit: Option<&Pool>, pools: &[Arc<Pool>]) -> bool {
+        let pinned = self.pinned_within(&self.view.load(), limit);
+        let stored = || pools.iter().map(|pool| pool.bytes_of(UNCACHED)).sum::<u64>();
+        pinned > 0 && (stored() < pinned || fullest_list(pools, false, [false; POOL_LISTS]) != Some(UNCACHED))
+    }
+
     /// Evicts the next victim for the given limit. Returns false if nothing is evictable.
     pub(crate) fn evict(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
         if self.is_relisting() {

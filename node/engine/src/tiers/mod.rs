@@ -5,12 +5,11 @@
 //! readers can still see is neither overwritten nor deleted before the effect that replaces it is committed (rule S5).
 //!
 //! Reading order: `cached_value` (two-tier records) → `local` (rows on this node's disk) → `missing_rows` → `behind` (write-behind) →
-//! `pinned` (limits on pending writes) → `dropped` (orphaned rows) → `placeholders`.
+//! `dropped` (orphaned rows) → `placeholders`.
 
 pub(super) mod behind;
 pub(super) mod cached_value;
 pub(super) mod dropped;
 pub(super) mod local;
 mod missing_rows;
-mod pinned;
 mod placeholders;

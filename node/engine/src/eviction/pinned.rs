@@ -1,12 +1,9 @@
-//! Keeps pinned values, which no eviction can free, from filling a node or costing it stored items (rule R5).
-
-use std::sync::Arc;
+//! Keeps pinned values, which no eviction can free, from filling a node (rule R5).
 
 use ringhold_model::{NamespaceId, config::Backend};
 
 use crate::{
-    eviction::fullest_list,
-    policy::{POOL_LISTS, Pool, UNCACHED},
+    policy::Pool,
     records::RecordLocation,
     table::{Engine, View},
 };
@@ -25,7 +22,8 @@ impl Engine {
         let is_within = |limit: Option<&Pool>, max: u64| {
             let pinned = self.pinned_within(&view, limit);
             let is_small = || self.pinned_bytes(|(namespace, _)| namespace == location.namespace) < max / 100;
-            let has_reserve = || is_small() || self.is_dirty(location) || self.is_unwritten(location);
+            let has_reserve =
+                || is_small() || self.shared.dirty.has(location) || self.shared.local.is_unwritten(location);
             let percent = pinned.saturating_mul(100).checked_div(max).unwrap_or(0);
             percent < SHARE_PERCENT || (percent < RESERVE_PERCENT && has_reserve())
         };
@@ -33,18 +31,8 @@ impl Engine {
             && (!pool.is_in_total || is_within(None, self.shared.total.max_bytes()))
     }
 
-    /// Returns whether an eviction from `pools` must spare the items whose values are only in their write store. `limit` is the
-    /// pool whose own limit is reached, or `None` for the node's.
-    ///
-    /// Such items are evicted when there are too many of them, but not because pinned values leave no other victim.
-    pub(crate) fn spares_stored_items(&self, limit: Option<&Pool>, pools: &[Arc<Pool>]) -> bool {
-        let pinned = self.pinned_within(&self.view.load(), limit);
-        let stored = || pools.iter().map(|pool| pool.bytes_of(UNCACHED)).sum::<u64>();
-        pinned > 0 && (stored() < pinned || fullest_list(pools, false, [false; POOL_LISTS]) != Some(UNCACHED))
-    }
-
     /// Returns the pinned bytes that count against a pool's own limit or, with `None`, against the node's.
-    fn pinned_within(&self, view: &View, limit: Option<&Pool>) -> u64 {
+    pub(super) fn pinned_within(&self, view: &View, limit: Option<&Pool>) -> u64 {
         self.pinned_bytes(|(namespace, backend)| {
             let pool = view.space(namespace, backend).map(|info| &*info.pool);
             pool.is_some_and(|pool| limit.map_or(pool.is_in_total, |limit| std::ptr::eq(limit, pool)))
