@@ -1,14 +1,20 @@
 """Starts Ringhold or Valkey with one bottleneck: a router's CPU, the nodes' CPU or the nodes' links."""
 
+import os
+import resource
+import shutil
+import signal
 import socket
 import ssl
 import subprocess
+import sys
 import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
+import generator
 from links import Host, Network
 from quotas import Quotas
 from resp import encode, store
@@ -71,6 +77,20 @@ class Server:
     pid: int
     # The first one probes that process, and the others probe the nodes.
     probes: list[Probe]
+
+
+def prepare_machine(benchmark: str, programs: list[str | Path]) -> None:
+    """Exits unless a testbed can run here, and builds the load generator."""
+    if os.geteuid() != 0:
+        sys.exit(f"{benchmark} needs root, for its cgroups and network namespaces")
+    for program in ["cargo", "ip", *programs]:
+        if not shutil.which(program):
+            sys.exit(f"{benchmark} cannot find the program {program}")
+    # Ending through an exception removes the processes and cgroups.
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
+    generator.build()
 
 
 class Testbed(ExitStack):
@@ -145,6 +165,17 @@ class Testbed(ExitStack):
         probe = Probe(host, port, encode("PING"), b"+PONG", self.ca_file)
         return Server(LOOPBACK if is_local else [host.address], {"redis": port}, pid, [probe])
 
+    def valkey_cluster(self) -> System:
+        """Starts a primary and a replica for each node, without a quota."""
+        return self.machine.valkey_cluster(self.limits.nodes)
+
+    def limit_pairs(self, cluster: System) -> None:
+        """Gives each primary of Valkey Cluster one quota together with the next one's replica, as on a machine that holds both."""
+        primaries, replicas = cluster.pids[: self.limits.nodes], cluster.pids[self.limits.nodes :]
+        for primary, replica in zip(primaries, replicas[1:] + replicas[:1], strict=True):
+            self.quotas.limit(primary, self.limits.cores, beside=replica)
+            self.meters.append(self.cpu_meter(primary, replica))
+
     def add_host(self) -> Host:
         """Returns the namespace for a node. It has one of its own only if links are the bottleneck."""
         if self.limits.bottleneck != "links":
@@ -159,9 +190,9 @@ class Testbed(ExitStack):
             self.quotas.limit(pid, self.limits.cores)
             self.meters.append(self.cpu_meter(pid))
 
-    def cpu_meter(self, pid: int) -> Callable[[], float]:
-        """Returns the meter of a process's quota."""
-        return lambda: cpu_seconds(pid) / self.limits.cores
+    def cpu_meter(self, *pids: int) -> Callable[[], float]:
+        """Returns the meter of the quota that these processes share."""
+        return lambda: sum(map(cpu_seconds, pids)) / self.limits.cores
 
     def check_processes(self) -> None:
         """Raises `RuntimeError` if a server has ended."""

@@ -3,20 +3,16 @@
 import argparse
 import itertools
 import math
-import os
-import resource
 import shutil
-import signal
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import TypeVar
 
-import generator
 from chart import goodput_chart
 from generator import Clients, Requests
-from limited import Limits, Testbed
+from limited import Limits, Testbed, prepare_machine
 from overload_steps import Invalid, Step, Trial
 
 CLIENTS = {"pooled": Clients(pool=2000, timeout=10, retries=0), "reconnecting": Clients(pool=4000, timeout=0.5, retries=1)}
@@ -209,16 +205,7 @@ def print_row(row: list[str]) -> None:
 def main() -> None:
     """Exits with 1 if a result is invalid."""
     options = parse_options()
-    if os.geteuid() != 0:
-        sys.exit("benches/overload needs root, for its cgroups and network namespaces")
-    for program in ["cargo", "ip", "tc", options.binary.resolve(), *(["valkey-server"] if options.valkey else [])]:
-        if not shutil.which(program):
-            sys.exit(f"benches/overload cannot find the program {program}")
-    # Ending through an exception removes the processes and cgroups.
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    generator.build()
+    prepare_machine("benches/overload", ["tc", options.binary.resolve(), *(["valkey-server"] if options.valkey else [])])
     cases = list(chosen_cases(options))
     for case in cases:
         run(case, options)

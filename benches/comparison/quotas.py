@@ -39,9 +39,11 @@ class Quotas(ExitStack):
         (group / "cgroup.procs").write_text(str(pid))
         return group
 
-    def limit(self, pid: int, cores: float) -> None:
-        """Limits a process to a share of one core."""
+    def limit(self, pid: int, cores: float, beside: int | None = None) -> None:
+        """Limits a process to a share of one core, which it may have to divide with the process `beside` it."""
         group = self.admit(pid)
+        if beside:
+            (group / "cgroup.procs").write_text(str(beside))
         quota_us = max(QUOTA_US_MIN, round(cores * PERIOD_US))
         period_us = round(quota_us / cores)
         if self.is_v2:

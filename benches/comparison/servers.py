@@ -127,13 +127,13 @@ class Machine(ExitStack):
         wait_until("Valkey", lambda: call(port, "PING") == "+PONG")
         return System("Valkey", [port], [pid])
 
-    def valkey_cluster(self) -> System:
-        """Three primaries with one replica each."""
-        buses = [self.free_port() for _ in range(2 * SHARDS)]
+    def valkey_cluster(self, shards: int = SHARDS) -> System:
+        """Primaries with one replica each."""
+        buses = [self.free_port() for _ in range(2 * shards)]
         servers = [self.valkey("--cluster-enabled", "yes", "--cluster-port", bus) for bus in buses]
         ports = [server.ports[0] for server in servers]
-        for shard in range(SHARDS):
-            slots = [slot for slot in range(SLOTS) if slot * SHARDS // SLOTS == shard]
+        for shard in range(shards):
+            slots = [slot for slot in range(SLOTS) if slot * shards // SLOTS == shard]
             call(ports[shard], "CLUSTER", "ADDSLOTSRANGE", slots[0], slots[-1])
         for index, port in enumerate(ports):
             call(port, "CLUSTER", "SET-CONFIG-EPOCH", index + 1)
@@ -141,10 +141,10 @@ class Machine(ExitStack):
             call(port, "CLUSTER", "MEET", "127.0.0.1", ports[0], buses[0])
         wait_until("Valkey Cluster", lambda: all(call(port, "CLUSTER", "NODES").count(" connected") == len(ports) for port in ports))
         wait_until("all slots", lambda: all("cluster_state:ok" in call(port, "CLUSTER", "INFO") for port in ports))
-        for primary, replica in zip(ports[:SHARDS], ports[SHARDS:], strict=True):
+        for primary, replica in zip(ports[:shards], ports[shards:], strict=True):
             call(replica, "CLUSTER", "REPLICATE", call(primary, "CLUSTER", "MYID"))
-        wait_for_replicas(ports[:SHARDS])
-        return System("Valkey Cluster with `WAIT 1`", ports[:SHARDS], [server.pids[0] for server in servers], needs_wait=True)
+        wait_for_replicas(ports[:shards])
+        return System("Valkey Cluster with `WAIT 1`", ports[:shards], [server.pids[0] for server in servers], needs_wait=True)
 
     def valkey_behind_proxy(self) -> System:
         """Three primaries with one replica each, behind nutcracker."""
