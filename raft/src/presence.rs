@@ -50,10 +50,14 @@ impl Presence {
         record.in_sync.iter().any(|member| self.serving.contains(&member.node))
     }
 
+    pub(crate) fn has_returned(&self, node: NodeId) -> bool {
+        self.returned.contains(&node)
+    }
+
     /// Returns the members that `me` must wait for before it may leave the range.
     pub(crate) fn awaited(&self, record: &RangeRecord, me: NodeId) -> impl Iterator<Item = NodeId> {
         let members = record.in_sync.iter().map(|member| member.node);
-        members.filter(move |node| *node != me && !self.returned.contains(node) && !self.is_served(record))
+        members.filter(move |node| *node != me && !self.has_returned(*node) && !self.is_served(record))
     }
 }
 

@@ -69,12 +69,16 @@ impl RowsGate {
         if state.level < FeatureLevel::LATE_MEMBERS || FailPoint::LeaveToAbsentMembers.is_set() {
             return true;
         }
-        let awaited: BTreeSet<_> =
+        let mut awaited: BTreeSet<_> =
             unsaved_ranges(shared, &state, me).flat_map(|(_, record)| presence.awaited(record, me)).collect();
-        if state.level >= FeatureLevel::STANDBYS && !shared.doubts_rows.load(Relaxed) {
+        let late = late_members(&state, me);
+        // A standby that has begun to doubt its rows may still have the only ones, so it keeps them once its wait has ended.
+        let vouches = !shared.doubts_rows.load(Relaxed) || (!late.is_empty() && self.can_restore);
+        if state.level >= FeatureLevel::STANDBYS && vouches {
             self.stands_by_unless = (!needed.is_empty()).then(|| presence.serving.into_iter().collect());
             return awaited.is_empty() || is_settled;
         }
+        awaited.extend(late.into_iter().filter(|node| !presence.has_returned(*node)));
         let obstacle = (is_settled && !awaited.is_empty()).then(|| describe_wait(&state, &awaited));
         if std::mem::replace(&mut *shared.start_obstacle.lock(), obstacle.clone()) != obstacle {
             obstacle.into_iter().for_each(|obstacle| tracing::warn!("{obstacle}"));
@@ -129,9 +133,14 @@ fn unsaved_ranges<'a>(
 
 /// Describes the nodes for which `me` waits as a standby, if it is one.
 pub(crate) fn describe_standby(state: &ClusterState, me: NodeId) -> Option<String> {
+    let late = late_members(state, me);
+    (!late.is_empty()).then(|| describe_wait(state, &late))
+}
+
+/// Returns the members of the ranges of which `me` is a standby.
+fn late_members(state: &ClusterState, me: NodeId) -> BTreeSet<NodeId> {
     let records = state.standby_ranges(me).filter_map(|(range, _)| state.range(range));
-    let awaited: BTreeSet<_> = records.flat_map(|record| &record.in_sync).map(|member| member.node).collect();
-    (!awaited.is_empty()).then(|| describe_wait(state, &awaited))
+    records.flat_map(|record| &record.in_sync).map(|member| member.node).collect()
 }
 
 fn describe_wait(state: &ClusterState, awaited: &BTreeSet<NodeId>) -> String {

@@ -31,7 +31,7 @@ impl ClusterState {
                 self.check_member(standby.node, standby.membership, &mut |fault| {
                     broken.push(format!("standby of range {range}: {fault}"))
                 });
-                if self.range(*range).is_none_or(|record| record.has_member(standby.node) || record.pending.is_some()) {
+                if self.range(*range).is_none_or(|record| record.has_member(standby.node)) {
                     broken.push(format!("node {} cannot be a standby of range {range}", standby.node));
                 }
             }

@@ -34,7 +34,8 @@ impl ClusterState {
         let (had_data, is_joining) = (node.incarnation.is_some(), node.state == NodeState::Joining);
         let only_here =
             self.range_ids().zip(&self.ranges).filter(|(_, record)| record.has_member(id) && record.in_sync.len() == 1);
-        let last_replicas = only_here.filter(|(range, _)| self.standbys(*range).is_empty()).count();
+        let last_replicas = only_here.filter(|(range, _)| self.standbys(*range).is_empty()).count()
+            + self.standby_ranges(id).filter(|(range, _)| self.standbys(*range).len() == 1).count();
         let heirs = self.successors_of(id);
         if heirs.is_empty() && (last_replicas > 0 || !is_joining) {
             return Err(Rejection::BadNode(format!(

@@ -27,9 +27,15 @@ impl ClusterState {
         }
         let before = std::mem::replace(place, record);
         let after = &*place;
-        if after.resets != before.resets || after.pending.is_some() {
-            // Either a standby's rows have been given up, or the primary serves again.
-            self.standbys.remove(&range);
+        let is_filled = after.pending.is_some() && after.pending != before.pending;
+        if (after.resets != before.resets || is_filled)
+            && let Some(mut standbys) = self.standbys.remove(&range)
+        {
+            // The rows of the standbys are void now, unless one of them restores the range. It may be dead, so the others stay.
+            let is_restored = standbys.extract_if(.., |standby| after.in_sync.contains(standby)).count() > 0;
+            if is_restored && !standbys.is_empty() {
+                self.standbys.insert(range, standbys);
+            }
         }
         if after.resets > before.resets && self.level >= FeatureLevel::RECENT_LOSSES {
             let resets = self.recent_loss.map_or(1, |loss| loss.resets.saturating_add(1));

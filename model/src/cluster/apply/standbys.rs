@@ -13,6 +13,10 @@ impl ClusterState {
     pub(super) fn stand_by(&mut self, range: RangeId, member: Member, serving: &[NodeId]) {
         if self.range(range).is_some_and(|record| !serving.iter().any(|node| record.has_member(*node))) {
             self.standbys.entry(range).or_default().push(member);
+            // A member gets no new lease until it knows that it must wait for the standby (rule L5).
+            for other in &self.ranges[usize::from(range.0)].in_sync {
+                self.nodes.entry(other.node).and_modify(|node| node.touched_at = self.applied);
+            }
         }
     }
 

@@ -161,9 +161,10 @@ impl Engine {
             let adds_to_excess = self.shared.dirty.is_overdrawn.load(Relaxed) && is_dirty(context, op);
             margin = if adds_to_excess { Margin::Excess } else { Margin::None };
             let is_restored = context.is_restored && !FailPoint::LimitRestoredWrites.is_set();
-            if !is_freed && is_restored && is_dirty(context, op) {
-                // A replica may have acknowledged this write beyond its limit, and only the journal has it.
-                self.shared.dirty.is_overdrawn.store(true, Relaxed);
+            if !is_freed && is_restored && (is_dirty(context, op) || self.shared.lease.holds_now()) {
+                // A replica may have acknowledged a dirty write beyond its limit, and only the journal has it. A node that restores
+                // while it has a lease was a standby, and later writes have taken its rows' room.
+                self.shared.dirty.is_overdrawn.fetch_or(is_dirty(context, op), Relaxed);
                 self.shared.overdrawn_items.fetch_add(1, Relaxed);
                 self.shared.overdrawn_bytes.fetch_add(charge, Relaxed);
                 margin = Margin::Overdraft;

@@ -63,13 +63,6 @@ impl Engine {
         self.shared.dirty.has(location)
     }
 
-    /// Returns this node's membership in a range, if it has one.
-    #[doc(hidden)]
-    pub fn membership(&self, range: ringhold_model::RangeId) -> Option<MembershipId> {
-        let shard = self.shard_of(self.start_of(range)).lock();
-        shard.parts[shard.part_of(range)].range.member().map(|member| member.membership)
-    }
-
     /// Returns whether this node is the primary of a location's range.
     pub fn leads(&self, location: RecordLocation) -> bool {
         let shard = self.shard_of(location.hash).lock();

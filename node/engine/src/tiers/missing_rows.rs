@@ -34,6 +34,20 @@ impl Engine {
         }
     }
 
+    /// Returns this node's membership in a range, if it has one.
+    #[doc(hidden)]
+    pub fn membership(&self, range: RangeId) -> Option<ringhold_model::MembershipId> {
+        let shard = self.shard_of(self.start_of(range)).lock();
+        shard.parts[shard.part_of(range)].range.member().map(|member| member.membership)
+    }
+
+    /// Returns whether a range accepts no restored record yet, because [`Engine::step`] must first free older ones.
+    #[doc(hidden)]
+    pub fn is_wiping(&self, range: RangeId) -> bool {
+        let shard = self.shard_of(self.start_of(range)).lock();
+        shard.parts[shard.part_of(range)].range.is_wiping()
+    }
+
     /// Returns at most `max` locations that may have [valueless](Engine::valueless) records, in ascending order from `after`,
     /// exclusive.
     pub fn valueless_locations(&self, after: Option<RecordLocation>, max: usize) -> Vec<RecordLocation> {

@@ -191,6 +191,7 @@ impl Disks {
         let mut alone = self.previous.as_deref().unwrap_or(state).clone();
         inherited.keys().for_each(|range| alone.adopt_alone(*range, state));
         engine.apply_view(&alone, me, tiering.base.clock.now());
+        while inherited.keys().any(|range| engine.is_wiping(*range)) && engine.step(tiering.base.clock.now()) {}
         // Some restored rows are written again at once, and must stay encrypted.
         tiering.stores.codec.apply_state(&alone, engine);
         let items: u64 = self.leftovers.iter().map(|disk| disk.restore((tiering, engine), &alone, inherited)).sum();

@@ -134,16 +134,28 @@ async fn ask_replicas(
     let before = control.state();
     let replicas: BTreeSet<_> = members_of(&before, &ranges).filter(|node| Some(*node) != control.node_id()).collect();
     if replicas.is_empty() {
-        return Ok(());
+        return without_standbys(tiering, &ranges, deadline).await;
     }
     let request = encode(request).map_err(|_| Fault::Malformed)?;
     try_join_all(replicas.into_iter().map(|replica| ask_replica(tiering, replica, &request, &ranges, deadline)))
         .await?;
+    without_standbys(tiering, &ranges, deadline).await?;
     // If a range was reset meanwhile, its replicas have confirmed without the records. The lease proves that this node would know.
     let (has_lease, after) = (control.lease().holds_now(), control.state());
     let resets = |state: &ClusterState, range| state.range(range).map(|record| record.resets);
     let is_intact = has_lease && ranges.iter().all(|range| resets(&before, *range) == resets(&after, *range));
     if is_intact { Ok(()) } else { Err(Fault::Unknown) }
+}
+
+/// Waits until the standbys of `ranges` are released. They may have crashed before their disks got the change (rule C10).
+async fn without_standbys(tiering: &Tiering, ranges: &BTreeSet<RangeId>, deadline: Deadline) -> Result<(), Fault> {
+    let has_none = |state: &ClusterState| ranges.iter().all(|range| state.standbys(*range).is_empty());
+    if has_none(&tiering.base.control.state()) {
+        return Ok(());
+    }
+    let mut states = tiering.base.control.watch();
+    let released = tokio::time::timeout(deadline.remaining(), states.wait_for(|state| has_none(state))).await;
+    if matches!(released, Ok(Ok(_))) { Ok(()) } else { Err(Fault::Unknown) }
 }
 
 /// Waits until a replica has confirmed the request, or has left all of `ranges`.

@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::{
-        Command, Reply,
+        Command, Rejection, Reply,
         world::{World, addresses, nodes},
     },
     ids::{FeatureLevel, NodeId, RangeId},
@@ -73,4 +73,21 @@ fn the_rows_of_a_standby_are_void_once_a_member_may_have_served_alone() {
         world.apply(Command::Reset { restarts: vec![world.restart(0, 1)] }).unwrap();
         assert_eq!(world.range(0).in_sync[0].membership.0, world.state.applied);
     }
+}
+
+#[test]
+fn the_only_standby_is_not_removed_without_force() {
+    let mut world = waiting();
+    let rejection = world.refused(Command::RemoveNode { node: NodeId(1), force: false });
+    assert_eq!(rejection, Rejection::LastCopies { node: NodeId(1), ranges: 2 });
+}
+
+#[test]
+fn other_standbys_stay_when_one_gets_the_range() {
+    let mut world = World::replicated(3, 3);
+    world.state.level = FeatureLevel::STANDBYS;
+    come_back(&mut world, (1, 2), &[]);
+    come_back(&mut world, (2, 2), &[]);
+    world.start(3, 2).unwrap();
+    assert_eq!((world.in_sync(0), standbys(&world, 0)), (vec![1], vec![2]));
 }
