@@ -195,6 +195,8 @@ async fn a_node_at_a_new_address_gets_no_primary_until_the_router_reaches_it() {
     fleet.names().point("node-0.test", moved);
     fleet.start_nodes(&[0]);
     fleet.wait_ready(0).await;
+    let is_missed = async || (fleet.cluster().await["unreachable_from_router"][0] == id).then_some(());
+    wait::until("the router to miss the node", is_missed).await;
     // A stopping node would hand its ranges to the returned one, so it waits too.
     fleet.process(1).signal(Signal::TERM);
     wait_logged(&fleet, 1, "a router does not reach").await;
