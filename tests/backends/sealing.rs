@@ -8,7 +8,7 @@ use ringhold_harness::{
     server::Server,
 };
 use ringhold_node::{
-    backend::{DatabaseSettings, Driver, Format, Put, Row, Settings, Stamp, database::Database},
+    backend::{DatabaseSettings, Driver, Format, Put, Row, Settings, database::Database},
     seal::Keys,
 };
 use serde_json::json;
@@ -108,7 +108,9 @@ async fn a_corrupt_row_does_not_block_a_fill() {
     let key = key("default", "corrupt");
     let mut body = disk.get(std::slice::from_ref(&key)).await.unwrap().remove(0).unwrap().to_vec();
     *body.last_mut().unwrap() ^= 1;
-    let row = Row { key, stamp: Stamp::of(&body).unwrap(), ttl_ms: None, body: body.into() };
+    let rows = disk.scan("default", None, 10).await.unwrap().rows;
+    let (_, stamp) = rows.into_iter().find(|(name, _)| &**name == "corrupt").unwrap();
+    let row = Row { key, stamp, ttl_ms: None, body: body.into() };
     assert_eq!(disk.put(&[row]).await.unwrap(), [Put::Stored]);
 
     cluster.add_node();
