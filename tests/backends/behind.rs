@@ -283,8 +283,10 @@ async fn rows_that_a_database_has_a_rule_against_hold_up_no_others() {
         "{letters}"
     );
     assert_eq!(item(&api, "memory", "bad7").await.expect("memory has it")["value"], 7);
+    let replay = async || api.post("/api/cache/write-behind/dead-letters", &json!({})).await.ok();
+    assert_eq!(replay().await["replayed_count"], 4);
     server.tell_postgres("ALTER TABLE ringhold_items DROP CONSTRAINT good");
-    assert_eq!(api.post("/api/cache/write-behind/dead-letters", &json!({})).await.ok()["replayed_count"], 4);
+    replay().await;
     written(&api).await;
 }
 
