@@ -1,4 +1,4 @@
-# Publishes the packages and the image of a tag. deploy/publish has the logic, and `.ci/run publish` tests it.
+# Publishes the packages and the image of a tag. deploy/publish has the logic, and `.ci/release publish` tests it.
 name: Release
 
 on:

@@ -1,4 +1,4 @@
-"""Runs deploy/publish with the real `gh` and `docker`, against a mock of GitHub and a registry on loopback. `.ci/run publish` runs it."""
+"""Runs deploy/publish with the real `gh` and `docker`, against a mock of GitHub and a registry on loopback. `.ci/release` runs it."""
 
 import contextlib
 import json
