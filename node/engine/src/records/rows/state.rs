@@ -20,7 +20,7 @@ pub(crate) enum Held {
     Dirty,
 }
 
-/// What this node knows about the storage of one item.
+/// The state of one item's storage on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredState {
     pub held: Held,
