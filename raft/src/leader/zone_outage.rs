@@ -3,7 +3,7 @@
 //! A range is *safe* if it spans two living zones and has `min_in_sync` replicas. While a zone is lost, a safe range gets
 //! further replicas only on nodes that have room for them. The others are omitted from the plan, so nothing waits for them.
 //!
-//! The same holds while a node with a sick disk is left out, which may be for a short time. One zone is then enough to be safe.
+//! The limit also applies while a node with a sick disk is set aside, because it may return soon. A range then needs only one zone.
 
 use std::collections::BTreeSet;
 
