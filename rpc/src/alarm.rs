@@ -11,20 +11,25 @@ use tokio::{
     time::{Instant, Sleep, sleep_until},
 };
 
+use crate::placement::Home;
+
 pub(crate) struct Alarm {
     sleep: Pin<Box<Sleep>>,
     /// The waker that the pending timer has.
     waker: Option<Waker>,
+    home: Home,
 }
 
 impl Alarm {
     pub(crate) fn new(at: Instant) -> Self {
-        Self { sleep: Box::pin(sleep_until(at)), waker: None }
+        Self { sleep: Box::pin(sleep_until(at)), waker: None, home: Home::current() }
     }
 
     /// Becomes ready at `at`, or earlier if the timer was already set to an earlier instant.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
-        if at < self.sleep.deadline() || self.sleep.is_elapsed() {
+        if self.home.update() {
+            *self = Self::new(at);
+        } else if at < self.sleep.deadline() || self.sleep.is_elapsed() {
             self.sleep.as_mut().reset(at);
         } else if self.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
             return Poll::Pending;

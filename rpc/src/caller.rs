@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use bytes::Bytes;
 use ringhold_model::wire::{self, Method, WireError, encode_onto};
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::time::Instant;
+use tokio::{runtime::Handle, time::Instant};
 
 use crate::{
     deadline::Deadline,
@@ -156,6 +156,12 @@ impl Caller {
     ) -> Result<Rep, CallError> {
         let reply = self.call_encoded(method, request, deadline).await?;
         Ok(wire::decode(&reply)?)
+    }
+
+    /// Moves the connection's task to another runtime, without interrupting any call.
+    #[doc(hidden)]
+    pub fn move_to(&self, runtime: &Handle) {
+        self.0.link.placement.move_to(runtime);
     }
 
     /// Returns the number of responses so far, including those that came after their deadline.

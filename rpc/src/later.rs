@@ -3,6 +3,8 @@
 
 use std::{
     collections::HashMap,
+    future::pending,
+    mem,
     pin::Pin,
     task::{Context, Poll, Waker},
     time::Duration,
@@ -14,7 +16,8 @@ use futures_util::{
     stream::FuturesUnordered,
 };
 use ringhold_model::wire::Fault;
-use tokio::time::Instant;
+use tokio::{runtime::Handle, time::Instant};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::{deadline::Deadline, serve::LaterReply};
 
@@ -70,6 +73,18 @@ impl DeferredResponses {
     /// Cancels a call that may take long. Returns false if there is no such call with this id.
     pub(crate) fn cancel(&mut self, id: u64) -> bool {
         self.cancellable.remove(&id).inspect(AbortHandle::abort).is_some()
+    }
+
+    /// Lets the pending calls finish on the worker that the connection has left, because they wait in that worker's queues.
+    /// If that worker is late, such a call may [expire](Self::expire) before a timeout inside it fires.
+    #[cold]
+    pub(crate) fn finish_on(&mut self, runtime: &Handle) {
+        for deferred in &mut self.all {
+            let reply = mem::replace(&mut deferred.reply, Box::pin(pending()));
+            let task = AbortOnDropHandle::new(runtime.spawn(reply));
+            deferred.reply = Box::pin(async { task.await.unwrap_or(Err(Fault::Unknown)) });
+            deferred.waker.take().into_iter().for_each(Waker::wake);
+        }
     }
 
     /// Returns the next finished response. If there is none, `cx` is woken when one finishes.

@@ -17,7 +17,7 @@
 //!
 //! Reading order: `deadline` → `error` → `frame` → `hello` → `names` → `transport` → `caller` → `link` → `overload` →
 //! `connection` → `pool` → `probes` → `serve` → `opening` → `session` → `later` → `listen` → `tls` → `trace` →
-//! `memory` → `fair`.
+//! `memory` → `fair` → `placement` → `socket`.
 
 mod alarm;
 mod backoff;
@@ -43,11 +43,13 @@ mod opening;
 pub mod overload;
 mod pace;
 mod pipe;
+mod placement;
 mod pool;
 mod probes;
 mod serve;
 mod session;
 mod silence;
+mod socket;
 mod splice;
 mod ticks;
 pub mod tls;
@@ -67,6 +69,8 @@ pub use lock::Lock;
 pub use opening::Opening;
 pub use overload::SMALL_REQUEST_BYTES;
 pub use pace::Pace;
+#[doc(hidden)]
+pub use placement::Placement;
 pub use pool::{Callers, CallersOptions};
 pub use probes::Probes;
 pub use serve::{

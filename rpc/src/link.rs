@@ -34,6 +34,7 @@ use crate::{
     hello::Welcome,
     overload::Queueing,
     pipe::Pipe,
+    placement::Placement,
     splice::Splices,
     transport::{Connector, Stream},
 };
@@ -41,6 +42,8 @@ use crate::{
 pub(crate) struct Link {
     pub(crate) options: CallerOptions,
     pub(crate) connector: Arc<dyn Connector>,
+    /// The runtime of the connection's task.
+    pub(crate) placement: Placement,
     tracker: TaskTracker,
     /// The mutable state. Callers add and cancel calls, and the connection's task delivers responses and changes the
     /// phase. On the data channel, the callers and the task share one thread, so the lock is never contended there.
@@ -79,7 +82,7 @@ pub(crate) struct Delivered {
 impl Link {
     pub(crate) fn new(options: CallerOptions, connector: Arc<dyn Connector>) -> Self {
         let state = Mutex::new(State::new(&options));
-        Self { options, connector, tracker: TaskTracker::new(), state }
+        Self { options, connector, placement: Placement::default(), tracker: TaskTracker::new(), state }
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -128,7 +131,7 @@ impl Link {
             (id, must_connect, state.task.take())
         };
         if must_connect {
-            link.tracker.spawn(connection::run(Arc::clone(link)));
+            link.placement.spawn(Box::pin(link.tracker.track_future(connection::run(Arc::clone(link)))));
         } else if let Some(waker) = waker {
             waker.wake();
         }

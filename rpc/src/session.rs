@@ -2,7 +2,7 @@
 
 use std::{
     future::poll_fn,
-    io,
+    io, mem,
     pin::pin,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -14,7 +14,7 @@ use ringhold_model::{
     FeatureLevel,
     wire::{Fault, Method, encode_onto},
 };
-use tokio::{task::yield_now, time::Instant};
+use tokio::{runtime::Handle, task::yield_now, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -25,6 +25,7 @@ use crate::{
     later::DeferredResponses,
     overload::{LinkQueue, Next, Queueing, Waiter},
     pipe::{Pipe, ReadOutcome},
+    placement::Home,
     serve::{Call, Handled, ReplyBuffer, ServeLimits, Service},
     trace::TraceContext,
     transport::Stream,
@@ -55,6 +56,9 @@ pub(crate) struct Session<S> {
     service: Arc<dyn Service>,
     limits: ServeLimits,
     deferred: DeferredResponses,
+    home: Home,
+    /// The runtime on which the deferred responses have begun.
+    runtime: Handle,
     /// The requests that wait because earlier responses fill the link. In the socket's buffer, their age would be unknown.
     waiting: LinkQueue<Request>,
     waiting_bytes: usize,
@@ -91,6 +95,8 @@ impl<S: Stream> Session<S> {
             service,
             limits,
             deferred: DeferredResponses::default(),
+            home: Home::current(),
+            runtime: Handle::current(),
             waiting: LinkQueue::default(),
             waiting_bytes: 0,
             slice: Slice::New,
@@ -130,6 +136,9 @@ impl<S: Stream> Session<S> {
 
     /// Reads, handles and writes as much as possible. Becomes ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>, is_cancelled: bool) -> Poll<io::Result<()>> {
+        if self.home.update() {
+            self.deferred.finish_on(&mem::replace(&mut self.runtime, Handle::current()));
+        }
         if is_cancelled && self.drain_deadline.is_none() {
             self.begin_draining()?;
         }

@@ -11,6 +11,7 @@ use tokio::{
 use crate::{
     hello::{Hello, Welcome, send_hello},
     names::{self, Accept},
+    socket::Socket,
     tls,
 };
 
@@ -67,13 +68,13 @@ impl TcpConnector {
     }
 
     pub(crate) async fn connect_at(&self, target: SocketAddr) -> io::Result<BoxedStream> {
-        Ok(Box::new(self.open_at(target).await?))
+        Ok(Box::new(Socket::new(self.open_at(target).await?)))
     }
 }
 
 impl Connector for TcpConnector {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>> {
-        Box::pin(async move { Ok(Box::new(self.open(address).await?) as BoxedStream) })
+        Box::pin(async move { Ok(Box::new(Socket::new(self.open(address).await?)) as BoxedStream) })
     }
 
     fn introduce<'a>(

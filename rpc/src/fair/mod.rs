@@ -36,6 +36,7 @@ pub use self::{
     threads::{ThreadPermit, Threads},
 };
 pub use crate::overload::SHED_AFTER;
+use crate::placement::Home;
 
 thread_local! {
     static SCHEDULER: RefCell<Option<Scheduler>> = const { RefCell::new(None) };
@@ -90,6 +91,7 @@ async fn run_rounds(shed_after: Duration) {
         }
     }
 
+    Home::create();
     SCHEDULER.set(Some(Scheduler::new(Instant::now(), shed_after)));
     let _installed = Installed;
     loop {

@@ -20,6 +20,7 @@ use super::{
     identity::{Identity, Role},
     mismatch::{explained, mismatch},
 };
+use crate::socket::Socket;
 
 /// The name of the internal certificate's owner, in logs and metrics.
 pub(super) const INTERNAL: &str = "the internal protocol";
@@ -96,9 +97,10 @@ impl Configs {
     }
 
     /// Performs the TLS handshake with the node at `address`, and verifies that it is a node of this cluster.
-    pub(super) async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
+    pub(super) async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<client::TlsStream<Socket>> {
         let name = self.node_name.clone().map_or_else(|| host_of(address), Ok)?;
-        let stream = TlsConnector::from(Arc::clone(&self.client)).connect(name, stream).await.map_err(explained)?;
+        let stream =
+            TlsConnector::from(Arc::clone(&self.client)).connect(name, Socket::new(stream)).await.map_err(explained)?;
         let role = self.check(stream.get_ref().1.peer_certificates())?.role;
         if role == Role::Node { Ok(stream) } else { Err(mismatch("the certificate is a router's, not a node's")) }
     }

@@ -17,8 +17,9 @@ use super::{
     mismatch::explained,
     peer_checks::PeerChecks,
     secret::ClusterSecret,
-    stream::{ServerStream, Socket},
+    stream::ServerStream,
 };
+use crate::socket::Socket;
 
 /// The first byte of a TLS connection, which is the type of a handshake record. The plain protocol begins with a letter
 /// instead.
@@ -127,17 +128,17 @@ impl Tls {
     }
 
     /// Performs the TLS handshake with the node at `address`, and verifies that it is a node of this cluster.
-    pub(super) async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
+    pub(super) async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<client::TlsStream<Socket>> {
         self.configs().connect(address, stream).await.inspect_err(|error| self.log_failure(address, error))
     }
 
     async fn accept(&self, stream: TcpStream) -> io::Result<(ServerStream, Peer)> {
         if self.allows_plain && !is_tls(&stream).await? {
-            return Ok((ServerStream::Plain(Socket::Live(stream)), Peer::TRUSTED));
+            return Ok((ServerStream::Plain(Socket::new(stream)), Peer::TRUSTED));
         }
         let from = stream.peer_addr()?;
         let configs = self.configs();
-        let accepted = TlsAcceptor::from(Arc::clone(&configs.server)).accept(Socket::Live(stream)).await;
+        let accepted = TlsAcceptor::from(Arc::clone(&configs.server)).accept(Socket::new(stream)).await;
         let accepted = accepted.map_err(explained).and_then(|stream| {
             let peer = configs.check(stream.get_ref().1.peer_certificates())?;
             Ok((ServerStream::Encrypted(Box::new(stream)), peer))
@@ -163,7 +164,7 @@ impl Tls {
 /// own.
 pub async fn greet(stream: TcpStream, tls: Option<&Tls>) -> io::Result<(ServerStream, Peer)> {
     match tls {
-        None => Ok((ServerStream::Plain(Socket::Live(stream)), Peer::TRUSTED)),
+        None => Ok((ServerStream::Plain(Socket::new(stream)), Peer::TRUSTED)),
         // The future is boxed, so that plain connections do not pay for the size of the TLS state.
         Some(tls) => Box::pin(tls.accept(stream)).await,
     }

@@ -7,6 +7,7 @@ mod certificates;
 mod full_links;
 mod handshake;
 mod loss;
+mod placement;
 mod secret;
 mod shutdown;
 mod support;
