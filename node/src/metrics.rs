@@ -220,6 +220,9 @@ fn register_workers(registry: &mut Registry, node: &Node) {
         }
     }
     registry.register("ringhold_node_worker_requests", "Requests that each worker thread has received", requests);
+    let active = Gauge::<i64>::default();
+    active.set(node.executor.assignments.active() as i64);
+    registry.register("ringhold_node_active_workers", "Worker threads that the node's load is spread over", active);
 }
 
 fn register_volume(registry: &mut Registry, node: &Node) {

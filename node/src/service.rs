@@ -10,14 +10,14 @@ use thiserror::Error;
 use tokio::{
     net::TcpListener,
     runtime,
-    sync::{Mutex, mpsc},
+    sync::{Mutex, mpsc, watch},
     task::spawn_blocking,
 };
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     diagnostics::Warnings,
-    execution::threads::END_MAX,
+    execution::{active_workers, threads::END_MAX},
     health, housekeeping, leaving,
     memory::{Compactor, ProcessMemory},
     node::{self, Settings},
@@ -287,7 +287,7 @@ impl Node {
             &cancel,
         )?;
         workers.runtimes().iter().for_each(|runtime| node.base.overload.add_worker(runtime));
-        let replication = ReplicationTasks::spawn(node.replication.clone(), self.tls.clone(), workers.runtimes());
+        let replication = start_replication(&node, self.tls.clone(), workers.runtimes());
         let keeper_cancel = CancellationToken::new();
         let keeping = {
             let (node, cancel) = (node.clone(), keeper_cancel.clone());
@@ -330,6 +330,17 @@ impl Node {
         replication_stopped?;
         Ok(kept?)
     }
+}
+
+/// Starts the replication tasks, and the task that spreads them and the connections over as many `workers` as the load needs.
+fn start_replication(node: &Arc<node::Node>, tls: Option<Arc<Tls>>, workers: Vec<runtime::Handle>) -> ReplicationTasks {
+    let (first, adapted) = (workers[0].clone(), node.clone());
+    let (active, runtimes) = watch::channel(vec![first.clone()]);
+    // The task ends with its worker.
+    first.spawn(async move {
+        active_workers::adapt(workers, (&adapted.executor.assignments, &active), &adapted.base.pace).await
+    });
+    ReplicationTasks::spawn(node.replication.clone(), tls, runtimes)
 }
 
 /// Reads the rows and the saved ranges that the previous incarnation left. Returns `None` if one of `stops` is cancelled

@@ -118,8 +118,8 @@ impl Simulated {
 
     /// Runs replication and housekeeping until `cancel`.
     pub async fn run(&self, connector: Arc<dyn Connector>, cancel: &CancellationToken) {
-        let here = [runtime::Handle::current()];
-        let replicating = replication::replicate(self.node.replication.clone(), connector, &here, cancel);
+        let (_, here) = tokio::sync::watch::channel(vec![runtime::Handle::current()]);
+        let replicating = replication::replicate(self.node.replication.clone(), connector, here, cancel);
         tokio::join!(housekeeping::run_tasks(&self.node, cancel), replicating);
     }
 

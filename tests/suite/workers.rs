@@ -1,66 +1,102 @@
-//! Tests that a node spreads its connections evenly over its workers, by the requests that each worker counts.
+//! Tests that a node uses one worker under a light load and all of them under a heavy one, and that moving connections
+//! between workers disturbs no request.
 
+use std::cell::Cell;
+
+use futures_util::future::join_all;
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    direct::Direct,
+    direct::{Direct, route},
+    wait::{slowly_until, until},
 };
-use ringhold_model::wire::Method;
+use ringhold_model::{
+    cluster::ClusterState,
+    config::Backend,
+    ids::RouterId,
+    key::DEFAULT_NAMESPACE,
+    wire::{Action, Method, PointOp, PointRequest},
+};
 use serde_json::json;
 
 const WORKERS: usize = 4;
-const READS: u64 = 200;
 
-async fn start(nodes: usize) -> Cluster {
-    let node = |node: &mut ringhold_node::Options| node.workers = WORKERS;
-    Cluster::start_with(Options { nodes, node, router: |router| router.workers = 1, ..Options::default() }).await
-}
-
-/// Returns the requests that each worker of the first node has received on one kind of connection.
-async fn requests(cluster: &Cluster, traffic: &str) -> [u64; WORKERS] {
+async fn metric(cluster: &Cluster, series: &str) -> u64 {
     let text = Api::new(format!("http://{}", cluster.nodes[0].health)).get("/metrics").await.text;
-    std::array::from_fn(|worker| {
-        let series = format!("ringhold_node_worker_requests_total{{worker=\"{worker}\",traffic=\"{traffic}\"}} ");
-        text.lines().find_map(|line| line.strip_prefix(&series)?.parse().ok()).expect("every worker has a series")
-    })
+    text.lines().find_map(|line| line.strip_prefix(series)?.trim().parse().ok()).expect(series)
+}
+
+async fn active(cluster: &Cluster) -> usize {
+    metric(cluster, "ringhold_node_active_workers").await as usize
+}
+
+/// Returns the requests of routers and peers that each worker of the first node has received.
+async fn requests(cluster: &Cluster) -> [[u64; WORKERS]; 2] {
+    let mut counts = [[0; WORKERS]; 2];
+    for (traffic, counts) in ["router", "replication"].iter().zip(&mut counts) {
+        for (worker, count) in counts.iter_mut().enumerate() {
+            let series = format!("ringhold_node_worker_requests_total{{worker=\"{worker}\",traffic=\"{traffic}\"}}");
+            *count = metric(cluster, &series).await;
+        }
+    }
+    counts
+}
+
+/// Keeps a worker of the first node busy with reads that cost their sender far less than the node.
+async fn saturate(cluster: &Cluster, state: &ClusterState) {
+    let (direct, (hash, epoch, _)) = (Direct::to(cluster.nodes[0].rpc), route(state, "key"));
+    let request = PointRequest {
+        view: state.applied,
+        namespace: state.namespace_id(DEFAULT_NAMESPACE).expect("the namespace exists"),
+        backend: Backend::Memory,
+        router: RouterId(7),
+        lowest_open: 1,
+        retry: false,
+        any_copy: true,
+        ops: (0..500).map(|_| PointOp { hash, epoch, key: "key", action: Action::Peek }).collect(),
+    };
+    let body = ringhold_model::wire::encode(&request).expect("the request can be encoded");
+    let keep_one_in_flight = async || {
+        loop {
+            direct.call_with_body(Method::Point, &body).await.expect("the node responds");
+        }
+    };
+    join_all([(); 8].map(|()| keep_one_in_flight())).await;
 }
 
 #[tokio::test]
-async fn each_router_gets_its_own_worker_despite_the_connections_that_only_wait() {
-    let mut cluster = start(1).await;
-    let (mut routers, mut waiting) = (vec![cluster.api()], Vec::new());
-    while routers.len() < WORKERS {
-        // With the router's own two, each round opens as many connections as there are workers.
-        for method in [Method::KeyWait, Method::ClaimEnd] {
-            let direct = Direct::to(cluster.nodes[0].rpc);
-            direct.call(method, &()).await.expect_err("the request is empty");
-            waiting.push(direct);
-        }
-        routers.push(cluster.start_router().await);
-    }
-    let before = requests(&cluster, "router").await;
-    for router in &routers {
-        for _ in 0..READS {
-            router.post("/api/cache/get-batch", &json!(["key"])).await.ok();
-        }
-    }
-    let after = requests(&cluster, "router").await;
-    let has_its_share = |worker: usize| (READS..2 * READS).contains(&(after[worker] - before[worker]));
-    assert!((0..WORKERS).all(has_its_share), "from {before:?} to {after:?}");
-}
-
-#[tokio::test]
-async fn two_peers_and_two_routers_keep_four_workers_busy() {
-    let mut cluster = start(3).await;
+async fn a_node_uses_as_many_workers_as_its_load_needs_and_moving_loses_no_write() {
+    let node = |node: &mut ringhold_node::Options| node.workers = WORKERS;
+    let cluster = Cluster::start_with(Options { nodes: 3, node, ..Options::default() }).await;
     cluster.settled().await;
-    let routers = [cluster.api(), cluster.start_router().await];
-    let counts = async || [requests(&cluster, "router").await, requests(&cluster, "replication").await];
-    let before = counts().await;
-    let items: Vec<_> = (0..400).map(|n| json!({"key": format!("k{n}"), "value": n})).collect();
-    for router in &routers {
-        router.post("/api/cache/set-batch", &json!(items)).await.ok();
+    let (api, state, rounds) = (cluster.api(), Direct::to(cluster.nodes[0].rpc).state().await, Cell::new(0));
+    let count = async || {
+        rounds.set(rounds.get() + 1);
+        for key in 0..12 {
+            let response = api.post(&format!("/api/cache/incr/k{key}"), &json!({})).await.ok();
+            assert_eq!(response["value"], rounds.get());
+        }
+    };
+
+    let before = requests(&cluster).await;
+    let spread = until("all workers to serve routers", async || {
+        count().await;
+        let after = requests(&cluster).await;
+        let has_served = |worker: usize| after[0][worker] >= before[0][worker] + 100;
+        (active(&cluster).await == WORKERS && (0..WORKERS).all(has_served)).then_some(())
+    });
+    tokio::select! {
+        () = spread => {}
+        _ = join_all([(); WORKERS].map(|()| saturate(&cluster, &state))) => {}
     }
-    let after = counts().await;
-    let has_one_kind = |worker: usize| (after[0][worker] > before[0][worker]) != (after[1][worker] > before[1][worker]);
-    assert!((0..WORKERS).all(has_one_kind), "from {before:?} to {after:?}");
+
+    slowly_until("one worker to serve the routers and the peers", async || {
+        let before = requests(&cluster).await;
+        count().await;
+        let after = requests(&cluster).await;
+        let is_alone =
+            |traffic: usize| after[traffic][0] > before[traffic][0] && after[traffic][1..] == before[traffic][1..];
+        (active(&cluster).await == 1 && is_alone(0) && is_alone(1)).then_some(())
+    })
+    .await;
 }

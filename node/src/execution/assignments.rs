@@ -1,7 +1,7 @@
-//! Assigns data connections to workers, and counts the calls that each worker receives.
+//! Assigns data connections to the active workers, and counts the calls that each worker receives.
 //!
 //! Each kind of traffic is spread on its own, so that connections that mostly wait do not crowd the busy ones together.
-//! A connection keeps its worker, because its calls wait for their turns in that worker's queues.
+//! A connection keeps its worker until the number of active workers changes.
 
 use std::{
     cmp::Reverse,
@@ -15,6 +15,8 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_model::wire::Method;
+use ringhold_rpc::Placement;
+use tokio::runtime::Handle;
 
 /// The interval at which each worker checks which of its connections are idle.
 pub(crate) const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -61,6 +63,9 @@ pub(crate) struct Assignments(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     workers: Vec<Worker>,
+    runtimes: Vec<Handle>,
+    /// The number of workers that serve connections. They are the first ones.
+    active: usize,
     last_id: u64,
 }
 
@@ -71,13 +76,16 @@ type Worker = [Group; Traffic::ALL.len()];
 struct Group {
     /// The open connections by their ids, which increase.
     open: BTreeMap<u64, Connection>,
-    /// The number of calls on the connections that have ended.
+    /// The number of calls on the connections that have ended or moved.
     closed_calls: u64,
 }
 
 #[derive(Debug)]
 struct Connection {
     calls: Arc<Calls>,
+    /// The number of calls that earlier workers have received.
+    moved_calls: u64,
+    placement: Placement,
     calls_at_check: Option<u64>,
     is_busy: bool,
 }
@@ -87,10 +95,11 @@ struct Connection {
 #[repr(align(128))]
 struct Calls(AtomicU64);
 
-/// A connection's place on a worker, which it keeps until this is dropped.
+/// A connection's place among the workers, which it keeps until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Assignment {
-    pub(crate) worker: usize,
+    /// The runtime of the connection's task.
+    pub(crate) placement: Placement,
     traffic: Traffic,
     id: u64,
     calls: Arc<Calls>,
@@ -98,22 +107,49 @@ pub(crate) struct Assignment {
 }
 
 impl Assignments {
-    /// Adds a worker. The workers are numbered from zero.
-    pub(crate) fn add_worker(&self) {
-        self.0.lock().workers.push(Worker::default());
+    /// Adds a worker. The workers are numbered from zero, and at first only that one is active.
+    pub(crate) fn add_worker(&self, runtime: Handle) {
+        let mut state = self.0.lock();
+        state.workers.push(Worker::default());
+        state.runtimes.push(runtime);
+        state.active = 1;
     }
 
     /// Chooses the worker for a new connection, which counts as busy until a whole interval shows otherwise.
     pub(crate) fn assign(self: &Arc<Self>, traffic: Traffic) -> Assignment {
-        let State { workers, last_id } = &mut *self.0.lock();
-        // The last worker wins a tie, because the first ones also send this node's effects to its peers.
-        let least_loaded = (0..workers.len()).min_by_key(|&at| (load(&workers[at], traffic), Reverse(at)));
-        let worker = least_loaded.expect("only workers accept connections");
-        let calls = Arc::<Calls>::default();
-        *last_id += 1;
-        let connection = Connection { calls: calls.clone(), calls_at_check: None, is_busy: true };
-        workers[worker][traffic as usize].open.insert(*last_id, connection);
-        Assignment { worker, traffic, id: *last_id, calls, all: self.clone() }
+        let (mut state, calls, placement) = (self.0.lock(), Arc::<Calls>::default(), Placement::default());
+        state.last_id += 1;
+        let id = state.last_id;
+        let connection = Connection {
+            calls: calls.clone(),
+            moved_calls: 0,
+            placement: placement.clone(),
+            calls_at_check: None,
+            is_busy: true,
+        };
+        state.place((traffic, id), connection);
+        Assignment { placement, traffic, id, calls, all: self.clone() }
+    }
+
+    /// Assigns all connections anew to the first `count` workers, beginning with those that have had the most calls lately.
+    pub(crate) fn spread_over(&self, count: usize) {
+        let (mut state, mut all) = (self.0.lock(), Vec::new());
+        state.active = count;
+        for (traffic, group) in state.workers.iter_mut().flat_map(|worker| Traffic::ALL.into_iter().zip(worker)) {
+            while let Some((id, mut connection)) = group.open.pop_first() {
+                let calls = connection.calls_here();
+                group.closed_calls += calls;
+                connection.moved_calls += calls;
+                all.push(((traffic, id), connection));
+            }
+        }
+        all.sort_by_key(|(_, connection)| Reverse(connection.moved_calls - connection.calls_at_check.unwrap_or(0)));
+        all.into_iter().for_each(|(key, connection)| state.place(key, connection));
+    }
+
+    /// Returns the number of active workers.
+    pub(crate) fn active(&self) -> usize {
+        self.0.lock().active
     }
 
     /// Notes which connections of a worker have been idle since the previous check.
@@ -127,9 +163,26 @@ impl Assignments {
 
     /// Returns the number of calls of this kind that each worker has received.
     pub(crate) fn calls(&self, traffic: Traffic) -> Vec<u64> {
-        let sum =
-            |group: &Group| group.open.values().fold(group.closed_calls, |sum, open| sum + open.calls.0.load(Relaxed));
+        let sum = |group: &Group| group.open.values().fold(group.closed_calls, |sum, open| sum + open.calls_here());
         self.0.lock().workers.iter().map(|worker| sum(&worker[traffic as usize])).collect()
+    }
+}
+
+impl State {
+    /// Moves a connection to the least loaded of the active workers.
+    fn place(&mut self, (traffic, id): (Traffic, u64), connection: Connection) {
+        // The last worker wins a tie, because the first ones also send this node's effects to its peers.
+        let least_loaded = (0..self.active).min_by_key(|&at| (load(&self.workers[at], traffic), Reverse(at)));
+        let worker = least_loaded.expect("only workers accept connections");
+        connection.placement.move_to(&self.runtimes[worker]);
+        self.workers[worker][traffic as usize].open.insert(id, connection);
+    }
+}
+
+impl Connection {
+    /// Returns the number of calls that the current worker has received.
+    fn calls_here(&self) -> u64 {
+        self.calls.0.load(Relaxed) - self.moved_calls
     }
 }
 
@@ -152,9 +205,9 @@ impl Assignment {
 
 impl Drop for Assignment {
     fn drop(&mut self) {
-        let group = &mut self.all.0.lock().workers[self.worker][self.traffic as usize];
-        group.open.remove(&self.id);
-        group.closed_calls += self.calls.0.load(Relaxed);
+        for group in self.all.0.lock().workers.iter_mut().map(|worker| &mut worker[self.traffic as usize]) {
+            group.closed_calls += group.open.remove(&self.id).map_or(0, |connection| connection.calls_here());
+        }
     }
 }
 
@@ -164,12 +217,37 @@ mod tests {
 
     fn workers(count: usize) -> Arc<Assignments> {
         let all = Arc::<Assignments>::default();
-        (0..count).for_each(|_| all.add_worker());
+        (0..count).for_each(|_| all.add_worker(Handle::current()));
+        all.spread_over(count);
         all
     }
 
-    #[test]
-    fn each_kind_is_spread_evenly_and_its_calls_outlast_its_connections() {
+    impl Assignment {
+        fn worker(&self) -> usize {
+            let state = self.all.0.lock();
+            state.workers.iter().position(|worker| worker[self.traffic as usize].open.contains_key(&self.id)).unwrap()
+        }
+    }
+
+    #[tokio::test]
+    async fn busy_connections_move_apart_and_each_worker_keeps_its_count() {
+        let all = workers(2);
+        all.spread_over(1);
+        let open = [(); 4].map(|()| all.assign(Traffic::Router));
+        let call = || [0, 2].into_iter().for_each(|at| open[at].count_call());
+        call();
+        assert_eq!(all.calls(Traffic::Router), [2, 0]);
+        all.spread_over(2);
+        call();
+        assert_eq!(all.calls(Traffic::Router), [3, 1]);
+        all.spread_over(1);
+        call();
+        drop(open);
+        assert_eq!(all.calls(Traffic::Router), [5, 1]);
+    }
+
+    #[tokio::test]
+    async fn each_kind_is_spread_evenly_and_its_calls_outlast_its_connections() {
         let all = workers(3);
         let open: Vec<_> = Traffic::ALL.repeat(6).into_iter().map(|traffic| all.assign(traffic)).collect();
         open.iter().for_each(Assignment::count_call);
@@ -178,16 +256,16 @@ mod tests {
         assert_eq!(Traffic::ALL.map(|traffic| all.calls(traffic)), [[2; 3]; 3]);
     }
 
-    #[test]
-    fn routers_and_peers_share_no_worker_while_one_is_free() {
+    #[tokio::test]
+    async fn routers_and_peers_share_no_worker_while_one_is_free() {
         let all = workers(4);
         let open = [Traffic::Router, Traffic::Replication, Traffic::Replication, Traffic::Router]
             .map(|traffic| all.assign(traffic));
-        assert_eq!(open.map(|assignment| assignment.worker), [3, 2, 1, 0]);
+        assert_eq!(open.map(|assignment| assignment.worker()), [3, 2, 1, 0]);
     }
 
-    #[test]
-    fn a_new_connection_joins_an_idle_one_rather_than_a_busy_one() {
+    #[tokio::test]
+    async fn a_new_connection_joins_an_idle_one_rather_than_a_busy_one() {
         let all = workers(2);
         let [busy, idle] = [(); 2].map(|()| all.assign(Traffic::Router));
         for _ in 0..2 {
@@ -195,15 +273,15 @@ mod tests {
             idle.count_call();
             (0..2).for_each(|worker| all.check_idle(worker));
         }
-        assert_eq!(all.assign(Traffic::Router).worker, idle.worker);
+        assert_eq!(all.assign(Traffic::Router).worker(), idle.worker());
     }
 
-    #[test]
-    fn routers_that_start_before_their_predecessors_stop_stay_apart() {
+    #[tokio::test]
+    async fn routers_that_start_before_their_predecessors_stop_stay_apart() {
         let all = workers(2);
         let _peer = all.assign(Traffic::Replication);
         let mut routers = [(); 2].map(|()| all.assign(Traffic::Router));
         routers.fill_with(|| all.assign(Traffic::Router));
-        assert_ne!(routers[0].worker, routers[1].worker);
+        assert_ne!(routers[0].worker(), routers[1].worker());
     }
 }

@@ -2,9 +2,10 @@
 //! knows neither the calls of the data channel nor the backends.
 //!
 //! Reading order: `executor` → `job` → `slices`, `threads` → `waiting` → `walks` → `writing`, `accounts`,
-//! `assignments`, `warm_ups`.
+//! `assignments` → `active_workers`, `warm_ups`.
 
 pub(crate) mod accounts;
+pub(crate) mod active_workers;
 pub(crate) mod assignments;
 mod executor;
 mod job;

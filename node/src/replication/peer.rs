@@ -159,7 +159,8 @@ impl Peer {
                 }
                 () = &mut check, if !self.requests.is_empty() => {
                     let next = self.check_progress(check.deadline()).await;
-                    check.as_mut().reset(next);
+                    // A new timer belongs to the current worker, which may have changed.
+                    check.set(sleep_until(next));
                 }
                 Some(()) = OptionFuture::from(deadline.map(sleep_until)) => self.shared.replication.reach.mark_unreachable(self.id),
                 () = self.wake.notified() => {}

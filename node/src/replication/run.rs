@@ -14,18 +14,14 @@ use parking_lot::Mutex;
 use ringhold_model::{
     NodeId,
     cluster::{ClusterState, NodeState},
+    wire::Channel,
 };
 use ringhold_rpc::{
-    Callers, CallersOptions, Connector,
+    Callers, CallersOptions, Connector, Placement,
     tls::{Tls, connector},
 };
-use tokio::{
-    runtime,
-    sync::watch,
-    task::{JoinHandle, JoinSet},
-    time::Instant,
-};
-use tokio_util::sync::CancellationToken;
+use tokio::{runtime, sync::watch, task::JoinHandle, time::Instant};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     Replication,
@@ -36,6 +32,15 @@ use super::{
 
 /// Interval at which the engine checks for time-based work, throttled fills resume, and notes about reads are sent.
 const TICK: Duration = Duration::from_millis(50);
+
+/// The runtimes of the active workers.
+type Runtimes = watch::Receiver<Vec<runtime::Handle>>;
+
+/// The handles of one peer's task.
+struct PeerTask {
+    target: watch::Sender<Target>,
+    placement: Placement,
+}
 
 /// The state shared by all peer tasks.
 pub(super) struct Shared {
@@ -82,11 +87,11 @@ pub(crate) struct ReplicationTasks {
 impl ReplicationTasks {
     /// Starts the tasks on the workers' runtimes, so that the writes of a request are sent together and without waking
     /// another thread.
-    pub(crate) fn spawn(replication: Arc<Replication>, tls: Option<Arc<Tls>>, runtimes: Vec<runtime::Handle>) -> Self {
+    pub(crate) fn spawn(replication: Arc<Replication>, tls: Option<Arc<Tls>>, runtimes: Runtimes) -> Self {
         let cancel = CancellationToken::new();
         let stop = cancel.clone();
-        let first = runtimes[0].clone();
-        let task = first.spawn(async move { replicate(replication, connector(tls), &runtimes, &stop).await });
+        let first = runtimes.borrow()[0].clone();
+        let task = first.spawn(async move { replicate(replication, connector(tls), runtimes, &stop).await });
         Self { task, cancel }
     }
 
@@ -101,7 +106,7 @@ impl ReplicationTasks {
 pub(crate) async fn replicate(
     replication: Arc<Replication>,
     connector: Arc<dyn Connector>,
-    runtimes: &[runtime::Handle],
+    runtimes: Runtimes,
     cancel: &CancellationToken,
 ) {
     // Share the connector with the rest of the node. If it is already set, it is this same connector, so the error is
@@ -119,11 +124,11 @@ pub(crate) async fn replicate(
     shared.callers.close().await;
 }
 
-/// Starts and stops peer tasks as the cluster state changes.
-async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &CancellationToken) {
+/// Starts and stops peer tasks as the cluster state changes, and moves them as the active workers do.
+async fn follow(shared: &Arc<Shared>, mut runtimes: Runtimes, cancel: &CancellationToken) {
     let base = &shared.replication.base;
-    let mut tasks = JoinSet::new();
-    let mut peers: BTreeMap<NodeId, watch::Sender<Target>> = BTreeMap::new();
+    let tasks = TaskTracker::new();
+    let mut peers: BTreeMap<NodeId, PeerTask> = BTreeMap::new();
     let mut applied_index = base.applied_index();
     loop {
         if *applied_index.borrow_and_update() > 0 {
@@ -133,24 +138,37 @@ async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &Can
             // Tell the connections which cluster and node they call from. Repeating this for each new state is
             // harmless, because only the first call has an effect and neither id ever changes.
             shared.callers.identify(CallersOptions { cluster: state.cluster, from: me });
-            update_peers(shared, (&state, me), runtimes, &mut peers, &mut tasks);
+            update_peers(shared, (&state, me), &runtimes.borrow(), &mut peers, &tasks);
         }
         tokio::select! {
             () = cancel.cancelled() => break,
-            Some(_) = tasks.join_next() => {}
+            Ok(()) = runtimes.changed() => move_peers(shared, &runtimes.borrow(), &peers),
             changed = applied_index.changed() => if changed.is_err() { break },
         }
     }
     drop(peers);
-    while tasks.join_next().await.is_some() {}
+    tasks.close();
+    tasks.wait().await;
+}
+
+fn runtime_of(peer: NodeId, runtimes: &[runtime::Handle]) -> &runtime::Handle {
+    &runtimes[peer.0 as usize % runtimes.len()]
+}
+
+/// Moves each peer's task, and that of its connection, to the worker that is now to run them.
+fn move_peers(shared: &Shared, runtimes: &[runtime::Handle], peers: &BTreeMap<NodeId, PeerTask>) {
+    for (&id, peer) in peers {
+        peer.placement.move_to(runtime_of(id, runtimes));
+        shared.callers.to(&peer.target.borrow().address, Channel::Data, Some(id)).move_to(runtime_of(id, runtimes));
+    }
 }
 
 fn update_peers(
     shared: &Arc<Shared>,
     (state, me): (&ClusterState, Option<NodeId>),
     runtimes: &[runtime::Handle],
-    peers: &mut BTreeMap<NodeId, watch::Sender<Target>>,
-    tasks: &mut JoinSet<()>,
+    peers: &mut BTreeMap<NodeId, PeerTask>,
+    tasks: &TaskTracker,
 ) {
     let targets = targets(state, me);
     peers.retain(|id, _| {
@@ -163,7 +181,7 @@ fn update_peers(
     for (id, target) in targets {
         match peers.get(&id) {
             Some(known) => {
-                known.send_if_modified(|known| {
+                known.target.send_if_modified(|known| {
                     let is_changed = *known != target;
                     *known = target;
                     is_changed
@@ -172,9 +190,10 @@ fn update_peers(
             None => {
                 let (sender, receiver) = watch::channel(target);
                 let wake = shared.replication.wakes.register(id);
-                let runtime = &runtimes[id.0 as usize % runtimes.len()];
-                tasks.spawn_on(Peer::new(id, shared.clone(), wake, receiver).run(), runtime);
-                peers.insert(id, sender);
+                let (placement, peer) = (Placement::default(), Peer::new(id, shared.clone(), wake, receiver));
+                placement.move_to(runtime_of(id, runtimes));
+                placement.spawn(Box::pin(tasks.track_future(peer.run())));
+                peers.insert(id, PeerTask { target: sender, placement });
             }
         }
     }

@@ -6,7 +6,6 @@ use ringhold_model::wire::Method;
 use ringhold_raft::DataConnection;
 use ringhold_rpc::{Call, Handled, Opening, ServeLimits, Service, for_role, overload::Queueing};
 use tokio::{
-    runtime,
     sync::{Mutex, mpsc},
     time::timeout,
 };
@@ -20,7 +19,6 @@ pub(super) struct Connections {
     pub(super) queue: Mutex<mpsc::Receiver<DataConnection>>,
     pub(super) service: Arc<dyn Service>,
     pub(super) limits: ServeLimits,
-    pub(super) runtimes: Vec<runtime::Handle>,
     pub(super) assignments: Arc<Assignments>,
     pub(super) cancel: CancellationToken,
 }
@@ -47,13 +45,11 @@ impl Connections {
         let opening = timeout(limits.idle_max, cancel.run_until_cancelled(Opening::read(&mut stream))).await?;
         // After the cancellation the connection is still served, so that its caller gets a goodbye.
         let opening = opening.transpose()?.unwrap_or_default();
-        let stream = stream.park()?;
         let assignment = self.assignments.assign(Traffic::of(hello.from.is_some(), opening.method()));
-        let runtime = &self.runtimes[assignment.worker];
+        let placement = assignment.placement.clone();
         let service = Arc::new(Counted { service: for_role(self.service.clone(), role), assignment });
-        let serving =
-            async move { opening.serve(stream.resume().inspect_err(warn)?, hello, service, limits, cancel).await };
-        tracker.spawn_on(log_failure(serving), runtime);
+        let serving = opening.serve(stream, hello, service, limits, cancel);
+        placement.spawn(Box::pin(tracker.track_future(log_failure(serving))));
         Ok(())
     }
 }

@@ -76,14 +76,13 @@ pub(crate) fn spawn_workers(
             shed_after,
         )?;
         workers.runtimes.push(runtime.handle().clone());
+        assignments.add_worker(runtime.handle().clone());
         runtimes.push(runtime);
-        assignments.add_worker();
     }
     let connections = Arc::new(Connections {
         queue: Mutex::new(connections),
         service,
         limits,
-        runtimes: workers.runtimes(),
         assignments: assignments.clone(),
         cancel: cancel.clone(),
     });

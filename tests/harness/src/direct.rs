@@ -170,6 +170,14 @@ impl Direct {
         self.data.call_encoded(method, request, Deadline::after(TIMEOUT)).await
     }
 
+    /// Like [`Self::call`], with a request that is already encoded.
+    ///
+    /// # Errors
+    /// Fails if no response arrives or the node rejects the call.
+    pub async fn call_with_body(&self, method: Method, body: &[u8]) -> Result<Bytes, CallError> {
+        self.data.call(method, body, Deadline::after(TIMEOUT)).await
+    }
+
     async fn point(&self, request: &PointRequest<'_>) -> Result<Bytes, CallError> {
         self.data.call_encoded(Method::Point, request, Deadline::after(TIMEOUT)).await
     }
