@@ -39,8 +39,8 @@ const NODE: Layers = &[
 ];
 
 const ROUTER_CORE: Layers = &[
-    &["clock", "failure"],
-    &["identity"],
+    &["clock", "failure", "striped"],
+    &["histogram", "identity"],
     &["view"],
     &["usage"],
     &["cache", "connections"],

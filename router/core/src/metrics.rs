@@ -10,25 +10,18 @@ use std::{
 
 use prometheus_client::{
     encoding::text::{encode_eof, encode_registry},
-    metrics::{
-        counter::Counter,
-        family::Family,
-        gauge::Gauge,
-        histogram::{Histogram, exponential_buckets},
-    },
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
     registry::{Registry, Unit},
 };
 use ringhold_rpc::tls::{certificate_ends, certificate_lifetimes};
 
-use crate::{cache::Counters, usage::Usage, view::ViewCell};
+use crate::{cache::Counters, histogram::Histogram, usage::Usage, view::ViewCell};
 
 /// The content type of the metrics response.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const INSUFFICIENT_STORAGE: u16 = 507;
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
-/// The start, factor and count of the duration buckets, which range from 100 microseconds to about 13 seconds.
-const BUCKETS: (f64, f64, u16) = (0.0001, 2.0, 18);
 
 type Labels = [(&'static str, &'static str); 2];
 type Timed = [(&'static str, &'static str); 1];
@@ -71,7 +64,7 @@ impl Metrics {
     /// Creates the metrics for these HTTP routes and Redis command names. A route that ends in `/` matches by prefix.
     pub fn new(routes: Vec<&'static str>, commands: &[&'static str]) -> Self {
         let requests = Family::<Labels, Counter>::default();
-        let times = Family::<Timed, Histogram, fn() -> Histogram>::new_with_constructor(duration_histogram);
+        let times = Family::<Timed, Histogram>::default();
         let labels = || routes.iter().copied().chain(["other"]);
         let counters = labels()
             .map(|route| CLASSES.map(|class| requests.get_or_create(&[("route", route), ("status", class)]).clone()));
@@ -149,7 +142,7 @@ impl Metrics {
         let class = usize::from(class).clamp(1, CLASSES.len()) - 1;
         self.counters[route][class].inc();
         if let Some(duration) = duration {
-            self.durations[route].observe(crate::usage::without_wait(duration).as_secs_f64());
+            self.durations[route].observe(crate::usage::without_wait(duration));
         }
     }
 
@@ -165,7 +158,7 @@ impl Metrics {
     /// Records the duration of one batch of Redis commands.
     #[inline]
     pub fn record_command_duration(&self, duration: Duration) {
-        self.command_durations.observe(crate::usage::without_wait(duration).as_secs_f64());
+        self.command_durations.observe(crate::usage::without_wait(duration));
     }
 
     /// Returns the route label that matches a path, if any.
@@ -199,7 +192,7 @@ impl Metrics {
 }
 
 fn register_commands(registry: &mut Registry, names: &[&'static str]) -> (Vec<[Counter; RESULTS.len()]>, Histogram) {
-    let durations = duration_histogram();
+    let durations = Histogram::default();
     if names.is_empty() {
         return (Vec::new(), durations);
     }
@@ -217,11 +210,6 @@ fn register_commands(registry: &mut Registry, names: &[&'static str]) -> (Vec<[C
         durations.clone(),
     );
     (counters, durations)
-}
-
-fn duration_histogram() -> Histogram {
-    let (start, factor, count) = BUCKETS;
-    Histogram::new(exponential_buckets(start, factor, count))
 }
 
 /// The gauges about the certificates that the router presents.

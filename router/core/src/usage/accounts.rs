@@ -23,7 +23,7 @@ use super::{
     slow_log::{SlowLogPatch, SlowLogSettings, SlowLogs},
     traffic::Traffic,
 };
-use crate::{identity::Payer, view::ViewCell};
+use crate::{identity::Payer, striped::Striped, view::ViewCell};
 
 /// The number of accounts above which those without a connection are dropped. Their namespaces keep their totals.
 const ACCOUNTS_MAX: usize = 16_384;
@@ -74,7 +74,7 @@ pub(super) struct Account {
     /// `None` for connections that have not made a request yet.
     pub(super) caller: Option<Payer>,
     pub(super) totals: Totals,
-    pub(super) traffic: Mutex<Traffic>,
+    pub(super) traffic: Striped<Traffic>,
     /// The duration in microseconds from which a request is offered to the slow log. Like `large_from`, it is a copy of
     /// the log's setting, which requests can read without a lock.
     pub(super) slow_after_us: AtomicU64,

@@ -102,7 +102,7 @@ impl Meter {
 
     /// Adds the finished commands to the traffic of the account and of the connection.
     pub(super) fn book(&mut self) {
-        let (mut traffic, now_ms) = (self.holder.account.traffic.lock(), self.since_ns / 1_000_000);
+        let (mut traffic, now_ms) = (self.holder.account.traffic.own(), self.since_ns / 1_000_000);
         let mut client = self.client.as_ref().map(|client| client.state.lock());
         self.tally.divide(self.current.command, |command, load| {
             traffic.add(command, load, now_ms);

@@ -54,10 +54,16 @@ impl Usage {
     pub(crate) fn rates(&self) -> Vec<RateRow> {
         let (mut rows, now_ms) = (Vec::new(), now_ns() / 1_000_000);
         for account in self.accounts_where(|_| true) {
-            rows.extend(account.traffic.lock().rates(now_ms).map(|(command, load)| RateRow {
+            let mut loads = BTreeMap::<String, Load<f64>>::new();
+            for traffic in account.traffic.all() {
+                traffic
+                    .rates(now_ms)
+                    .for_each(|(command, load)| loads.entry(command.to_string()).or_default().add(load));
+            }
+            rows.extend(loads.into_iter().map(|(command, load)| RateRow {
                 caller: account.caller.as_ref().map(Payer::to_string).unwrap_or_default(),
                 namespace: account.tenant.name.clone(),
-                command: command.to_string(),
+                command,
                 load,
             }));
         }
@@ -71,8 +77,8 @@ impl Usage {
         let is_owned =
             |account: &Account| matches!(&account.caller, Some(Payer::Holder(name)) if Some(&**name) == owner);
         let (mut totals, mut commands) = (CommandTotals::default(), BTreeMap::<_, Load<u64>>::new());
-        for account in self.accounts_where(|account| owner.is_none() || is_owned(account)) {
-            let traffic = account.traffic.lock();
+        let accounts = self.accounts_where(|account| owner.is_none() || is_owned(account));
+        for traffic in accounts.iter().flat_map(|account| account.traffic.all()) {
             for (command, load) in traffic.totals() {
                 totals.all.add(load);
                 if command.method.is_empty() && load.requests > 0 {
@@ -89,8 +95,9 @@ impl Usage {
     /// Returns a namespace's numbers of requests and of errors, by the minute since the Unix epoch.
     pub(crate) fn minutes(&self, namespace: &str) -> BTreeMap<u64, (u64, u64)> {
         let mut minutes = BTreeMap::<u64, (u64, u64)>::new();
-        for account in self.accounts_where(|account| account.tenant.name == namespace) {
-            for &(minute, requests, errors) in &account.traffic.lock().minutes {
+        let accounts = self.accounts_where(|account| account.tenant.name == namespace);
+        for traffic in accounts.iter().flat_map(|account| account.traffic.all()) {
+            for &(minute, requests, errors) in &traffic.minutes {
                 let sum = minutes.entry(minute).or_default();
                 *sum = (sum.0 + requests, sum.1 + errors);
             }

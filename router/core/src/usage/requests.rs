@@ -257,7 +257,7 @@ pub(crate) fn count_bytes(received: usize, sent: usize) {
 
 /// Counts a failed Redis command under its error code.
 pub fn count_error(code: &str) {
-    with_meter(|meter| meter.holder.account.traffic.lock().count_error(code));
+    with_meter(|meter| meter.holder.account.traffic.common().count_error(code));
 }
 
 /// Books a finished Redis command. `details` returns its key and the hash of its script, and is called only for the slow

@@ -8,7 +8,8 @@ use std::{
 
 use ringhold_model::stats::{MINUTES_KEPT, Rates};
 
-/// The most rows of commands in all accounts of a process. Further commands are counted as [`CommandName::OTHER`].
+/// The most rows of commands in all accounts of a process, where a busy account has rows for each worker. Further
+/// commands are counted as [`CommandName::OTHER`].
 const ROWS_MAX: usize = 65_536;
 /// The most error codes of one account. Scripts can invent any number of them.
 const ERROR_CODES_MAX: usize = 16;
