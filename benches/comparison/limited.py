@@ -116,6 +116,8 @@ class Testbed(ExitStack):
         """Starts nodes with two replicas and one router, and runs the Redis commands `items` before any quota applies."""
         machine, hosts = self.machine, [self.add_host() for _ in range(self.limits.nodes)]
         settings = {"CACHE_MAX_ITEMS": "0", "CACHE_MAX_MEMORY": "0", "CACHE_ACCESS_LOG_ENABLED": "false", "RINGHOLD_WORKERS": "1"} | more
+        # An empty value stands for the default.
+        settings = {name: value for name, value in settings.items() if value}
         addresses = [f"{host.address}:{machine.free_port()}" for host in hosts]
         nodes = System("Ringhold", [], [], seeds=",".join(addresses), settings=settings)
         for host, address in zip(hosts, addresses, strict=True):

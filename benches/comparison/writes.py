@@ -6,7 +6,7 @@ import re
 import statistics
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -33,19 +33,25 @@ def frames(system: System) -> int:
     return 2 * sum(map(int, re.findall(r'worker_requests_total\{[^}]*traffic="(?:router|replication)"[^}]*\} (\d+)', metrics)))
 
 
-def counts(system: System, work: Work) -> list[float]:
-    """Returns the frames and the `EVENTS` per write."""
-    before = frames(system)
-    command = ["perf", "stat", "-x,", "-e", ",".join(EVENTS.values()), "-p", ",".join(map(str, system.pids)), "--", "sh", "-c", "echo; cat"]
+def count_events(pids: list[int], events: Collection[str], work: Work) -> tuple[float, list[int]]:
+    """Returns the result of `work`, and how often each of perf's `events` has happened in these processes meanwhile."""
+    command = ["perf", "stat", "-x,", "-e", ",".join(events), "-p", ",".join(map(str, pids)), "--", "sh", "-c", "echo; cat"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as perf:
         # perf counts from the start of its command until the end of its input.
         assert perf.stdout
         perf.stdout.readline()
-        writes = work()
+        done = work()
         report = perf.communicate(timeout=30)[1]
-    if len(events := re.findall(r"^(\d+),", report, re.MULTILINE)) != len(EVENTS):
+    if len(found := re.findall(r"^(\d+),", report, re.MULTILINE)) != len(events):
         raise RuntimeError(f"perf has not counted all events: {report}")
-    return [count / writes for count in (frames(system) - before, *map(int, events))]
+    return done, [*map(int, found)]
+
+
+def counts(system: System, work: Work) -> list[float]:
+    """Returns the frames and the `EVENTS` per write."""
+    before = frames(system)
+    writes, events = count_events(system.pids, EVENTS.values(), work)
+    return [count / writes for count in (frames(system) - before, *events)]
 
 
 def cpu_us(system: System, work: Work) -> float:
