@@ -101,8 +101,9 @@ impl Ground {
 
     async fn start_on(shares: u32, plan: Plan, flags: &[&str], prepare: impl FnOnce(&mut Fleet)) -> Self {
         let (machine, since) = (MACHINE.acquire_many(shares).await.expect("it is never closed"), Instant::now());
-        let usual = ["--cache-max-memory", "0", "--cache-default-ttl", "0", "--ranges", RANGES, "--workers", "1"];
-        let mut fleet = Fleet::prepare(plan.nodes).with_flags(&[&usual[..], flags].concat());
+        let usual = ["--cache-max-memory", "0", "--cache-default-ttl", "0", "--workers", "1"];
+        let ranges: &[&str] = if flags.contains(&"--ranges") { &[] } else { &["--ranges", RANGES] };
+        let mut fleet = Fleet::prepare(plan.nodes).with_flags(&[&usual[..], ranges, flags].concat());
         if plan.proxies {
             fleet = fleet.behind_proxies();
         }

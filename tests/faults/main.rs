@@ -22,6 +22,7 @@ mod fills;
 mod full_stop;
 mod grey;
 mod kills;
+mod large_cluster;
 mod links;
 mod mirrors;
 mod names;
