@@ -93,6 +93,36 @@ async fn an_unknown_route_is_404() {
 }
 
 #[tokio::test]
+async fn the_404_of_a_near_miss_names_the_right_route() {
+    let api = shared::api();
+    for (name, path, meant) in [
+        ("GET", "/stats", "GET /api/cache/stats"),
+        ("GET", "/get/k", "GET /api/cache/get/{key}"),
+        ("GET", "/api/stats", "GET /api/cache/stats"),
+        ("GET", "/cache/stats", "GET /api/cache/stats"),
+        ("GET", "/api/health", "GET /health"),
+        ("GET", "/healthz", "GET /health"),
+        ("GET", "/api/cache/stats/", "GET /api/cache/stats"),
+        ("GET", "/API//cache/keys", "GET /api/cache/keys"),
+        ("GET", "/api/cache/get", "GET /api/cache/get/{key}"),
+        ("POST", "/api/cache/set_batch", "POST /api/cache/set-batch"),
+        ("PATCH", "/api/cache/config/", "PATCH /api/cache/config"),
+        ("GET", "/api/cluster/plans", "POST /api/cluster/plan"),
+        ("POST", "/api/cache/set/user:1", "POST /api/cache/set"),
+        ("GET", "/api/cache/user:1", "GET /api/cache/get/{key}"),
+        ("PUT", "/api/cache/user:1", "POST /api/cache/set"),
+        ("DELETE", "/api/cache/user:1", "DELETE /api/cache/delete/{key}"),
+    ] {
+        let body = api.send(api.request(method(name), path)).await.refused(404, "not_found");
+        assert_eq!(body["hint"], format!("Did you mean {meant}?"), "{name} {path}");
+        assert_eq!(body["detail"], "Not Found");
+    }
+    for path in ["/api", "/api/cache/", "/api/cache/analytics/nothing", "/api/cluster/nodes/9/stop"] {
+        assert_eq!(api.get(path).await.refused(404, "not_found").get("hint"), None, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn a_method_that_the_route_does_not_know_is_405_and_names_those_it_does() {
     let api = shared::api();
     for (path, known) in ROUTES {
@@ -102,7 +132,9 @@ async fn a_method_that_the_route_does_not_know_is_405_and_names_those_it_does() 
             }
             let answer = api.send(api.request(method(name), path)).await;
             assert_eq!(answer.status, 405, "{name} {path}: {}", answer.text);
-            answer.refused(405, "method_not_allowed");
+            let body = answer.refused(405, "method_not_allowed");
+            let hint = body["hint"].as_str().expect("a hint");
+            assert!(known.split(' ').all(|known| hint.contains(&format!("{known} /"))), "{name} {path}: {hint}");
             let mut allowed: Vec<&str> = answer
                 .header("allow")
                 .unwrap_or_else(|| panic!("no Allow on {path}"))

@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use axum::{Router, middleware};
-use http::{HeaderName, HeaderValue, Method, header};
+use axum::{Router, middleware, response::Response};
+use http::{HeaderName, HeaderValue, Method, Uri, header};
 use ringhold_rest_core::{
     context::state::ApiState,
+    definition::near_miss,
     endpoints::events::LAST_EVENT_ID,
-    error::ApiError,
     respond::{self, X_REQUEST_ID},
 };
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-use super::admit;
+use super::{admit, table};
 
 /// How long browsers may cache the response to a CORS preflight, in seconds.
 const PREFLIGHT_SECONDS: u64 = 600;
@@ -20,12 +20,17 @@ const PREFLIGHT_SECONDS: u64 = 600;
 /// Builds the axum router for all endpoints. Most requests to the busiest endpoints bypass it.
 pub(super) fn routes(routes: Router<Arc<ApiState>>, api: Arc<ApiState>) -> Router {
     let cors = cors(&api.options().allowed_origins);
-    let routes = routes
-        .with_state(api.clone())
-        .fallback(|| async { ApiError::UnknownRoute })
-        .method_not_allowed_fallback(|| async { ApiError::MethodNotAllowed });
+    let routes = routes.with_state(api.clone()).fallback(unknown_route).method_not_allowed_fallback(wrong_method);
     // Admission runs inside the CORS layer, so that browsers may read its error responses.
     routes.layer(middleware::from_fn_with_state(api, admit::admit)).layer(cors)
+}
+
+async fn unknown_route(method: Method, uri: Uri) -> Response {
+    near_miss::unknown_route(&table::signatures(), &method, uri.path())
+}
+
+async fn wrong_method(uri: Uri) -> Response {
+    near_miss::wrong_method(&table::signatures(), uri.path())
 }
 
 fn cors(origins: &[String]) -> CorsLayer {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::Method;
 use ringhold_rest_admin::endpoints::{self as admin_endpoints, pages};
 use ringhold_rest_core::{
-    definition::{Endpoint, ItemEndpoint, match_route},
+    definition::{Endpoint, ItemEndpoint, match_route, near_miss::Signature},
     endpoints,
     parse::Limits,
 };
@@ -73,6 +73,11 @@ pub(crate) fn permission_for(method: &Method, path: &str) -> Permission {
     };
     // Unknown routes require the admin permission, so that a missing entry fails closed.
     ROUTES.iter().find(|entry| entry.matches(method, path)).map_or(ADMIN, |entry| entry.permission)
+}
+
+/// Returns the method and the route of every endpoint.
+pub(super) fn signatures() -> Vec<Signature> {
+    ROUTES.iter().map(|entry| (entry.method.clone(), entry.route)).collect()
 }
 
 /// Returns the route labels for metrics and traces: each path up to its path parameter.

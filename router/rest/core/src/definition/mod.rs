@@ -1,10 +1,12 @@
 //! The definition of an endpoint. Its route, its required permission, the validation of its requests and its part of
 //! the OpenAPI document are all derived from this one definition.
 //!
-//! Reading order: this file → `builder` → `validator` (requests) → `response` → `item_endpoint`.
+//! Reading order: this file → `builder` → `validator` (requests) → `response` → `item_endpoint` → `near_miss`.
 
 mod builder;
 mod item_endpoint;
+#[doc(hidden)]
+pub mod near_miss;
 mod response;
 mod validator;
 

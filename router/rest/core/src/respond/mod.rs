@@ -302,11 +302,22 @@ impl IntoResponse for ApiError {
     }
 }
 
+/// An extension of an error response, which becomes the member `hint` of its body.
+#[derive(Clone, Debug)]
+pub(crate) struct Hint(pub(crate) String);
+
 /// Completes a routed response: adds the request id and `Cache-Control`, and writes the body of an error.
 pub fn finish(result: Result<Response, ApiError>, id: &RequestId) -> Response {
     let mut response = result.unwrap_or_else(IntoResponse::into_response);
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
-        *response.body_mut() = Body::from(body_of(&error, id));
+        let mut body = body_of(&error, id);
+        if let Some(Hint(hint)) = response.extensions_mut().remove() {
+            body.pop();
+            body.extend_from_slice(b",\"hint\":");
+            crate::json::write_string(&mut body, &hint);
+            body.push(b'}');
+        }
+        *response.body_mut() = Body::from(body);
         // axum has set the length of the empty placeholder body.
         response.headers_mut().remove(CONTENT_LENGTH);
         put_error(&error, response.headers_mut());
