@@ -59,7 +59,7 @@ impl Folder {
         }
         let allocate = |file| Ok(fallocate(file, FallocateFlags::empty(), 0, START_BYTES)?);
         if let Err(error) = File::create(&self.reserve).and_then(allocate) {
-            tracing::info!(file = %self.reserve.display(), %error, "no room is reserved for the next start");
+            tracing::info!(file = %self.reserve.display(), %error, "cannot reserve disk space for the next startup");
         }
     }
 
@@ -118,7 +118,7 @@ impl Folder {
     /// called before the control plane opens the folder. A failure is only logged, because the start may succeed anyway.
     pub(crate) fn make_room(&self) {
         if let Err(error) = self.trim(|| self.missing_bytes()) {
-            tracing::warn!(folder = %self.folder.display(), %error, "no room can be made for this start");
+            tracing::warn!(folder = %self.folder.display(), %error, "cannot free disk space for startup");
         }
     }
 
@@ -203,7 +203,7 @@ impl Folder {
     pub(crate) fn delete(&self) {
         for path in [&self.complete, &self.partial, &self.retained] {
             if let Some(error) = fs::remove_file(path).err().filter(|error| error.kind() != io::ErrorKind::NotFound) {
-                tracing::warn!(file = %path.display(), %error, "the void file of saved ranges cannot be deleted");
+                tracing::warn!(file = %path.display(), %error, "cannot delete an obsolete file of saved ranges; this is harmless");
             }
         }
     }

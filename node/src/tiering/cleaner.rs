@@ -97,7 +97,7 @@ async fn repair(tiering: &Tiering, store: &Store) {
         // If an outdated row was the first sign, let the driver notice the restart now, so that one sweep covers both.
         store.check(CALL_TIMEOUT).await;
         let backend = store.backend();
-        tracing::info!(%backend, "the backend may have been set back, so its outdated rows are being removed");
+        tracing::info!(%backend, "the backend may have reverted to older data, so its outdated rows are being removed");
         let (mut removed, mut backoff) = (0, Backoff::new(PAUSE, RETRY_PAUSE_MAX));
         loop {
             store.setbacks.begin_sweep(store.driver().setbacks());
@@ -110,7 +110,7 @@ async fn repair(tiering: &Tiering, store: &Store) {
             tokio::time::sleep(backoff.pause()).await;
         }
         store.setbacks.end_sweep();
-        tracing::info!(%backend, removed, "the sweep after the setback is complete");
+        tracing::info!(%backend, removed, "finished removing outdated rows from the backend");
         if is_new {
             watch_until = Instant::now() + TAKEOVER_WATCH;
         }

@@ -377,7 +377,7 @@ impl Inner {
         };
         self.damaged.fetch_add(1, Relaxed);
         let aside = self.scratch_path(&path.file_name().unwrap_or_default().to_string_lossy());
-        tracing::error!(file = %path.display(), aside = %aside.display(), why, "a damaged row was set aside");
+        tracing::error!(file = %path.display(), aside = %aside.display(), why, "a row file of the file backend is corrupt or unreadable, so it is moved aside and counts as missing");
         match fs::rename(path, aside) {
             Ok(()) => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

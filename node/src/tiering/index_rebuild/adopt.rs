@@ -126,7 +126,7 @@ impl Index<'_> {
                 Some(Found::Sealed(stub(stamp, stored.len(), Some(Strategy::WriteThrough))))
             }
             Err(why) => {
-                tracing::error!(backend = %self.backend, %why, "an item that cannot be read is left out after a restart of all nodes");
+                tracing::error!(backend = %self.backend, %why, "skipped an unreadable item while rebuilding the index from the backend");
                 None
             }
         }

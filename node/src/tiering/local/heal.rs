@@ -44,17 +44,13 @@ pub(crate) async fn fetch_from_replicas(
             Ok(None) => {}
             Ok(value) => {
                 if record.primary == me {
-                    tracing::warn!(backend = %key.location.backend, node.id = member.node.0, "a value that this disk lost was there");
+                    tracing::warn!(backend = %key.location.backend, node.id = member.node.0, "a value that this disk lost was fetched from a replica");
                 }
                 found = value;
                 break;
             }
             Err(reason) => {
-                tracing::warn!(
-                    node.id = member.node.0,
-                    reason,
-                    "a value that this node's disk lost cannot be asked for"
-                );
+                tracing::warn!(node.id = member.node.0, reason, "cannot fetch a lost value from a replica");
                 unreachable = true;
             }
         }

@@ -113,7 +113,7 @@ impl LeftoverRows {
         loop {
             match Self::read_one(stores, store, progress).await {
                 Err(error) if !deadline.has_passed() => {
-                    tracing::warn!(backend = %store.backend(), %error, "this node's disk cannot be read yet");
+                    tracing::warn!(backend = %store.backend(), %error, "cannot read the stored items from this node's disk at startup; retrying");
                     tokio::time::sleep(PAUSE).await;
                 }
                 read => return read,
@@ -166,7 +166,7 @@ impl LeftoverRows {
                         Ok(body) => self.rows.extend(body.and_then(|body| LeftoverRow::of(space, tier, body))),
                         Err(Error::Unreadable(why)) if !is_corrupt(&why) => sealed.push(key.clone()),
                         Err(Error::Unreadable(why)) => {
-                            tracing::error!(backend = %store.backend(), why, "an item that cannot be read is left out");
+                            tracing::error!(backend = %store.backend(), why, "skipped a corrupt item on this node's disk at startup");
                         }
                         Err(error) => return Err(error),
                     }
