@@ -100,7 +100,7 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     let released = timeout(STALL_MAX, release_listeners(node));
     if let Some(Err(_)) = end.run_until_cancelled(released).await {
         tracing::warn!(
-            "routers still listen to this node; their listeners will be reset and their subscribers disconnected"
+            "this node stops while routers still read its feeds; their change feeds will be reset and their subscribers disconnected"
         );
     }
     if let Some(drained) = drained {
@@ -281,7 +281,7 @@ impl Handover<'_> {
         };
         if timeout(STALL_MAX, waiting).await.is_err() {
             tracing::warn!(
-                "this node stops with its vote while other voters are missing; the cluster may need it for a majority"
+                "this node stops as a Raft voter while other voters are missing; the cluster may need it for a majority"
             );
         }
     }

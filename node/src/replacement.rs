@@ -57,7 +57,7 @@ pub(crate) async fn wait_for_votes(base: &Base) {
         }
     };
     if timeout(VOTES_MAX, waiting).await.is_err() {
-        tracing::info!("this node stops before the leader has moved the votes");
+        tracing::info!("this node stops before the leader has finished changing the Raft voters");
     }
 }
 

@@ -80,7 +80,7 @@ impl Folder {
         if let Err(error) = fs::remove_dir_all(&folder)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(folder = %folder.display(), %error, "cannot remove the data of a cluster that was given up");
+            tracing::warn!(folder = %folder.display(), %error, "cannot delete the folder of an abandoned cluster; it is no longer used");
         }
     }
 

@@ -279,7 +279,7 @@ impl Lifecycle {
             return Ok(false);
         }
         let old = self.identity.standing.cluster();
-        tracing::warn!(cluster = old.0, "giving up a cluster that was never formed");
+        tracing::warn!(cluster = old.0, "abandoning an unfinished attempt to form a cluster");
         self.log = None;
         self.identity.birth = rand::random();
         self.identity.refused.push(old);
@@ -326,7 +326,7 @@ impl Lifecycle {
         let Some(raft) = self.raft.take() else { return };
         self.publish_identity();
         if let Err(error) = raft.shutdown().await {
-            tracing::warn!(%error, "raft did not end cleanly");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
     }
 
@@ -396,7 +396,7 @@ async fn collect_consents(shared: &Arc<Shared>, request: &ConsentRequest, me: &s
                 tracing::error!(%seed, theirs = ?seeds, ?own, "a seed was started with another list of seeds");
                 obstacle = Some(diagnosis::describe_mismatch(&seed, &seeds, own));
             }
-            Err(error) => tracing::warn!(%seed, %error, "a seed did not consent yet"),
+            Err(error) => tracing::warn!(%seed, %error, "a seed has not yet agreed to form the cluster"),
         }
         all = false;
     }

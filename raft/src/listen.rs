@@ -50,7 +50,7 @@ pub(crate) async fn serve(
             Ok((stream, _)) if tracker.len() < CONNECTIONS_MAX => stream,
             Ok(_) => continue,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
+                tracing::warn!(%error, "cannot accept a connection on the internal port");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }

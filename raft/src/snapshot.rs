@@ -119,7 +119,7 @@ impl SnapshotStore for Snapshots {
             match read(path) {
                 Ok(stored) => return Ok(Some(stored)),
                 Err(error) => {
-                    tracing::error!(file = %path.display(), %error, "a snapshot is damaged; trying the one before");
+                    tracing::error!(file = %path.display(), %error, "a Raft snapshot is damaged; trying the previous one");
                 }
             }
         }

@@ -43,7 +43,7 @@ impl TokenRenewals {
         match identity.save_in_background(folder).await {
             Ok(()) => drop(self.stored.send_replace(number)),
             Err(error) => {
-                tracing::warn!(%error, "the start token cannot be renewed, so an outdated copy may go unnoticed")
+                tracing::warn!(%error, "cannot write a new start token to the identity file, so an outdated copy of the data folder may go unnoticed")
             }
         }
     }

@@ -100,7 +100,9 @@ impl Regrouping {
                 match nodes[self.proposer].propose(command, deadline).await {
                     Ok(_) | Err(ProposeError::ShuttingDown) => {}
                     // For example, a new node at the same address has replaced the absent one meanwhile.
-                    Err(ProposeError::Rejected(rejection)) => tracing::info!(%rejection, "a removal was rejected"),
+                    Err(ProposeError::Rejected(rejection)) => {
+                        tracing::info!(%rejection, "the cluster rejected the removal of a node that is not running")
+                    }
                     Err(error) => return Err(error).context("the nodes that are not running cannot be removed"),
                 }
             }

@@ -40,7 +40,7 @@ impl Connections {
         let DataConnection { stream, hello, role } = connection;
         // Each poll of a token takes its mutex, so connections must not share one.
         let (cancel, limits) = (self.cancel.child_token(), self.limits);
-        let warn = |error: &io::Error| tracing::warn!(%error, "could not take over a data connection");
+        let warn = |error: &io::Error| tracing::warn!(%error, "cannot pass an accepted internal connection to a data worker, so it is closed");
         let mut stream = stream.resume().inspect_err(warn)?;
         let opening = timeout(limits.idle_max, cancel.run_until_cancelled(Opening::read(&mut stream))).await?;
         // After the cancellation the connection is still served, so that its caller gets a goodbye.

@@ -138,7 +138,7 @@ async fn apply_step(shared: &Shared, raft: &Raft, state: &ClusterState, metrics:
                 tracing::debug!(?voters, "the voters do not change, because most of the new ones do not respond");
                 return;
             }
-            tracing::info!(?voters, "the voters change");
+            tracing::info!(?voters, "changing the Raft voters");
             let voters: BTreeSet<u64> = voters.iter().map(|id| id.0).collect();
             bounded("change the voters", raft.change_membership(voters, true)).await;
         }
@@ -203,7 +203,7 @@ async fn form(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) {
 async fn bounded<T, E: Display>(what: &str, step: impl Future<Output = Result<T, E>>) {
     match tokio::time::timeout(STEP_MAX, step).await {
         Ok(Ok(_)) => {}
-        Ok(Err(error)) => tracing::warn!(%error, "could not {what}; looking again"),
-        Err(_) => tracing::warn!("no majority in time to {what}; looking again"),
+        Ok(Err(error)) => tracing::warn!(%error, "the Raft leader could not {what}; retrying"),
+        Err(_) => tracing::warn!("the Raft leader timed out waiting for a majority to {what}; retrying"),
     }
 }

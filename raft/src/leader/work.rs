@@ -137,7 +137,7 @@ impl WorkState {
                 true
             }
             Err(error @ ProposeError::TooLarge { .. }) => {
-                tracing::warn!(%error, "the leader's command does not fit into the log: {name}");
+                tracing::warn!(%error, "the leader's command is too large for a Raft log entry: {name}");
                 self.futile.insert(digest, Instant::now());
                 true
             }

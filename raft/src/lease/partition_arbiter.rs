@@ -49,7 +49,11 @@ impl PartitionArbiter {
             return;
         }
         for victim in self.suspects.difference(&self.victims) {
-            tracing::warn!(node.id = victim.0, ?reports, "nodes cannot reach each other; this one loses its lease");
+            tracing::warn!(
+                node.id = victim.0,
+                ?reports,
+                "some nodes cannot reach each other, so the named node loses its lease; check the network between them"
+            );
         }
         self.victims.clone_from(&self.suspects);
     }

@@ -135,7 +135,7 @@ impl Leasing {
         if let Err(error) = self.removals.try_send(InFlightRemoval { removal, written, result_sender }) {
             // The queue is full, so the lease server never learns the removal's outcome. The nodes that it removes then
             // get no lease for the rest of this leadership, which costs availability but is safe.
-            tracing::error!(%error, "too many removals are under way");
+            tracing::error!(%error, "too many node removals are in progress; the nodes of this removal get no lease until the leader changes");
         }
         waiting
     }

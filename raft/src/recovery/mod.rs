@@ -41,10 +41,10 @@ pub struct Begun {
 #[derive(Debug, Error)]
 pub enum RecoveryError {
     /// The folder does not belong to a member of a formed cluster.
-    #[error("{0} is no data folder of a node that was a member of a cluster")]
+    #[error("{0} is not the data folder of a cluster member")]
     NotAMember(PathBuf),
     /// The folder already belongs to a node, but a saved state can be restored only into an empty folder.
-    #[error("{0} is a node's already; restore into an empty folder")]
+    #[error("{0} already holds a node's data; restore into an empty folder")]
     NotEmpty(PathBuf),
     /// The folder cannot be used, usually because its node is running.
     #[error(transparent)]
@@ -53,6 +53,6 @@ pub enum RecoveryError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The state machine rejected a command that is needed to leave only one node.
-    #[error("the state cannot go on with one node: {0}")]
+    #[error("cannot reduce the cluster state to a single node: {0}")]
     Rejected(#[from] Rejection),
 }

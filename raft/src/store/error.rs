@@ -26,12 +26,12 @@ pub enum StoreError {
     },
     /// A record is damaged, of an unknown version, or missing.
     #[error(
-        "the Raft log is damaged ({0}); this node's promises cannot be kept. Do not repair it: stop the node, move its \
+        "the Raft log is damaged ({0}); this node may have lost votes or entries that it acknowledged. Do not repair it: stop the node, move its \
          data folder away, and start it again with an empty one, so that it joins under a new id"
     )]
     Corrupt(String),
     /// An entry exceeds the size limit, and was not written.
-    #[error("a log entry of {bytes} bytes is above the bound of {max}")]
+    #[error("a Raft log entry of {bytes} bytes exceeds the limit of {max} bytes")]
     TooLarge {
         /// The size of the entry, in bytes.
         bytes: usize,

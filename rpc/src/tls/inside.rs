@@ -155,7 +155,7 @@ impl Tls {
         if error.kind() == io::ErrorKind::InvalidData && last.is_none_or(|last| now - last >= WARNING_INTERVAL) {
             *last = Some(now);
             drop(last);
-            tracing::warn!(peer, %error, "a connection inside the cluster failed for its certificate or protocol");
+            tracing::warn!(peer, %error, "the TLS handshake of an internal connection failed, because of a certificate or protocol mismatch");
         }
     }
 }

@@ -148,7 +148,7 @@ fn an_entry_above_the_bound_is_refused_and_reads_are_bounded() {
             let light = store.limited_get_log_entries(30, 200).await.unwrap();
             assert_eq!(light.len(), READ_ENTRIES_MAX);
             let error = append(&mut store, [entry(200, 70_000)]).await.unwrap_err();
-            assert!(error.contains("above the bound of 65536"), "{error}");
+            assert!(error.contains("exceeds the limit of 65536"), "{error}");
         });
     }
 }
