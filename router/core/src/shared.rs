@@ -134,9 +134,12 @@ impl Shared {
         let mut known = self.aside_for.lock();
         match (known.is_empty(), nodes.is_empty()) {
             (true, false) => {
-                tracing::warn!(?nodes, "this router turns unready, because it cannot reach nodes that another one can")
+                tracing::warn!(
+                    ?nodes,
+                    "this router reports not ready, because it cannot reach nodes that another router can; check its network path to them"
+                )
             }
-            (false, true) => tracing::info!("this router no longer steps aside for another one"),
+            (false, true) => tracing::info!("unreachable nodes no longer make this router report not ready"),
             _ => {}
         }
         *known = nodes;

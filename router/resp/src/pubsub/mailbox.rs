@@ -48,7 +48,7 @@ impl Redis {
             if let Err(failure) = self.follow(mailbox).await {
                 tracing::info!(
                     ?failure,
-                    "a feed of messages ended: its subscribers are disconnected, so that they look again"
+                    "a Pub/Sub feed from a node ended; its subscribers are disconnected, because they may have missed messages"
                 );
                 self.hub.disconnect_all();
             }

@@ -139,7 +139,7 @@ impl Cache {
         if timeout(longest, self.removals.wait()).await.is_err() {
             tracing::warn!(
                 count = self.removals.len(),
-                "the router stops before some unacknowledged removals have ended"
+                "the router stops before some unacknowledged bulk deletions have finished; their items may remain"
             );
         }
     }

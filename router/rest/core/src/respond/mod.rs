@@ -287,7 +287,11 @@ fn put_error(error: &ApiError, head: &mut impl HeaderSink) {
 
 fn body_of(error: &ApiError, id: &RequestId) -> Vec<u8> {
     if let ApiError::Internal(detail) = error {
-        tracing::error!(request.id = id.as_str(), detail, "a request failed by a fault of the router");
+        tracing::error!(
+            request.id = id.as_str(),
+            detail,
+            "a request failed with an internal error; please report it as a bug"
+        );
     }
     error.body(id.as_str())
 }

@@ -171,7 +171,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
 
 /// Logs the failure, and returns the body error that makes hyper abort the connection.
 fn broken(failure: &Failure) -> io::Error {
-    tracing::warn!(reason = ?failure.reason, "an export was broken off");
+    tracing::warn!(reason = ?failure.reason, "an export failed partway, so its connection is aborted and the client's copy is incomplete");
     io::Error::other("the export could not be completed")
 }
 
