@@ -116,7 +116,7 @@ impl Work {
                 while begin.elapsed() < length {
                     let first = rand::random_range(0..=work.keys.len() - items);
                     let latency = work.call_with_backoff(request, &work.keys[first..first + items], &mut shed).await?;
-                    times.record(latency.as_micros() as u64).context("the time cannot be counted")?;
+                    times.record(latency.as_micros() as u64).context("cannot record a latency")?;
                     bar.set_position(before + begin.elapsed().min(length).as_millis() as u64);
                 }
                 Ok::<_, Failure>((times, shed))
@@ -124,8 +124,8 @@ impl Work {
         }
         let (mut times, mut shed) = (histogram(), 0);
         while let Some(ended) = callers.join_next().await {
-            let (own_times, own_shed) = ended.context("a caller failed")??;
-            times.add(own_times).context("times cannot be added")?;
+            let (own_times, own_shed) = ended.context("a benchmark client task failed")??;
+            times.add(own_times).context("cannot merge the latency histograms")?;
             shed += own_shed;
         }
         let items_per_second = (times.len() * items as u64) as f64 / begin.elapsed().as_secs_f64();

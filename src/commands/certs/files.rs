@@ -67,7 +67,7 @@ impl PemPaths {
     /// Writes both files, neither of which may exist, together with `others`.
     pub(super) fn create(&self, made: &PemPair, others: &[(&Path, &str)]) -> anyhow::Result<()> {
         if let Some(taken) = [&self.key, &self.certificate].into_iter().find(|path| path.exists()) {
-            anyhow::bail!("{} exists; take another --dir, or `ringhold certs renew`", taken.display());
+            anyhow::bail!("{} exists; choose another --dir, or renew it with `ringhold certs renew`", taken.display());
         }
         self.write(made, others)
     }
