@@ -14,7 +14,29 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  groups:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+
+      - name: List the groups of stages
+        id: list
+        run: |
+          names="$(.ci/run --groups)"
+          echo "names=$(jq -Rnc '[inputs]' <<<"$names")" >>"$GITHUB_OUTPUT"
+
+  # Each group has a machine of its own, so that no build starves a test of availability.
   ci:
+    needs: groups
+    strategy:
+      fail-fast: false
+      matrix:
+        group: ${{ fromJSON(needs.groups.outputs.names) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
@@ -28,7 +50,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/ci-cache
-          key: ci-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/requirements.txt', '.github/workflows/ci.yml') }}
+          key: ci-${{ matrix.group }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/requirements.txt', '.github/workflows/ci.yml') }}
 
       # .ci/run installs Helm, actionlint and a current Compose with micromamba, and otherwise skips their checks.
       - uses: mamba-org/setup-micromamba@v2
@@ -38,7 +60,7 @@ jobs:
 
       # .ci/run needs root on Debian. The container is privileged because the tests start a Docker daemon of their own, whose storage
       # must be a volume.
-      - name: Run .ci/run on Debian
+      - name: Run the group's stages on Debian
         run: |
           docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src \
             --volume ~/ci-cache/ringhold:/root/.cache/ringhold --volume ~/ci-cache/registry:/usr/local/cargo/registry \
@@ -46,7 +68,7 @@ jobs:
             rust:1.94-bookworm bash -c '
             git config --global --add safe.directory /src &&
             rustup component add clippy rustfmt &&
-            .ci/run'
+            .ci/run --group ${{ matrix.group }}'
           sudo chown -R "$USER" ~/ci-cache
 
   # The README's tests on Apple silicon and on Linux for Arm.
