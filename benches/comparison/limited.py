@@ -31,7 +31,7 @@ LIVEZ = b"GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"
 class Limits:
     """The size of a cluster, and its bottleneck."""
 
-    # `router`, `nodes` or `links`.
+    # `router`, `nodes`, `workers` (those of the nodes) or `links`.
     bottleneck: str
     # The CPU quota of each limited process.
     cores: float
@@ -131,7 +131,9 @@ class Testbed(ExitStack):
         wait_until("the router", Probe(self.network.home, ports["rest"], LIVEZ.replace(b"livez", b"readyz"), ca_file=self.ca_file).succeeds)
         for pid in (router, *nodes.pids):
             self.quotas.admit(pid)
-        self.limit({"router": [router], "nodes": nodes.pids, "links": []}[self.limits.bottleneck])
+        self.limit({"router": [router], "nodes": nodes.pids}.get(self.limits.bottleneck, []))
+        for pid in nodes.pids if self.limits.bottleneck == "workers" else []:
+            self.limit_workers(pid)
         of_nodes = [Probe(host, port) for host, port in zip(hosts, nodes.health_ports, strict=True)]
         return Server(LOOPBACK, ports, router, [Probe(self.network.home, ports["probes"], ca_file=self.ca_file), *of_nodes])
 
@@ -191,6 +193,11 @@ class Testbed(ExitStack):
         for pid in pids:
             self.quotas.limit(pid, self.limits.cores)
             self.meters.append(self.cpu_meter(pid))
+
+    def limit_workers(self, pid: int) -> None:
+        """Gives a node's worker threads the CPU quota."""
+        threads = self.quotas.limit_threads(pid, self.limits.cores, "data-")
+        self.meters.append(lambda: sum(int((each / "schedstat").read_text().split()[0]) for each in threads) / 1e9 / self.limits.cores)
 
     def cpu_meter(self, *pids: int) -> Callable[[], float]:
         """Returns the meter of the quota that these processes share."""

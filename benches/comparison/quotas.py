@@ -44,6 +44,23 @@ class Quotas(ExitStack):
         group = self.admit(pid)
         if beside:
             (group / "cgroup.procs").write_text(str(beside))
+        self.set_quota(group, cores)
+
+    def limit_threads(self, pid: int, cores: float, prefix: str) -> list[Path]:
+        """Limits only the threads whose names begin with `prefix`, which share the quota. Returns their folders in /proc."""
+        parent = self.admit(pid)
+        group = self.create(parent / "threads")
+        if self.is_v2:
+            (group / "cgroup.type").write_text("threaded")
+            (parent / "cgroup.subtree_control").write_text("+cpu")
+        threads = [name.parent for name in Path(f"/proc/{pid}/task").glob("*/comm") if name.read_text().startswith(prefix)]
+        for thread in threads:
+            (group / ("cgroup.threads" if self.is_v2 else "tasks")).write_text(thread.name)
+        self.set_quota(group, cores)
+        return threads
+
+    def set_quota(self, group: Path, cores: float) -> None:
+        """Limits a cgroup to a share of one core."""
         quota_us = max(QUOTA_US_MIN, round(cores * PERIOD_US))
         period_us = round(quota_us / cores)
         if self.is_v2:

@@ -114,7 +114,7 @@ def measure(options: argparse.Namespace) -> dict[tuple[str, str], dict[int, floa
     systems = {RINGHOLD: ringhold_loads} | ({VALKEY: valkey_loads} if options.valkey else {})
     results: dict[tuple[str, str], dict[int, float]] = {(system, name): {} for name in options.requests for system in systems}
     for nodes, (system, start) in itertools.product(options.nodes, systems.items()):
-        limits = Limits("nodes", options.cores, mbit=0, queue_ms=0, nodes=nodes, router_workers=1)
+        limits = Limits("workers", options.cores, mbit=0, queue_ms=0, nodes=nodes, router_workers=1)
         with Testbed(options.binary.resolve(), limits, has_tls=False) as testbed:
             for name, (loads, router) in zip(options.requests, start(testbed, options), strict=True):
                 try:
