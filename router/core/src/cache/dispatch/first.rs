@@ -79,7 +79,6 @@ type Interruption = (usize, Option<CallError>);
 impl Dispatcher {
     /// Executes `ops` and passes each outcome to `on_outcome`, in the order of the operations.
     pub(crate) async fn execute(&self, scope: Scope, ops: &dyn Operations, on_outcome: &mut Sink<'_>) {
-        self.budget.earn();
         let mut view = self.view.load_full();
         if view.index() == 0 {
             // Keys cannot be routed until the first view has arrived.
@@ -87,6 +86,7 @@ impl Dispatcher {
             view = self.view.load_full();
         }
         let mut first = FirstAttempt::plan(view, scope, ops);
+        self.budget.earn(first.sub_batches.len().max(1));
         // Reads get no operation ids. Nodes keep the results of all writes from the lowest unfinished id onwards, so a
         // slow read with an id would make them keep results longer.
         let ids = self.window.open(if first.is_read { 0 } else { ops.places() });

@@ -12,7 +12,8 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A node counts as failed if it sends no response for this long after a response became overdue.
+/// A node counts as failed if it sends no response for this long after a response became overdue, or for as long as
+/// slow responses take anyway.
 const SILENCE_MAX: Duration = Duration::from_millis(25);
 /// How long a failed node is avoided at first. The time doubles with each failed probe.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -57,12 +58,12 @@ impl Health {
         trouble.fail(now);
     }
 
-    /// Records that a response is overdue.
-    pub(super) fn slow(&self, now: Instant) {
+    /// Records that a response is overdue. `usual` is the time within which nearly all recent responses have arrived.
+    pub(super) fn slow(&self, now: Instant, usual: Duration) {
         self.is_troubled.store(true, Relaxed);
         let mut trouble = self.trouble.lock();
         let since = *trouble.silent_since.get_or_insert(now);
-        if now.saturating_duration_since(since) >= SILENCE_MAX {
+        if now.saturating_duration_since(since) >= SILENCE_MAX.max(usual) {
             trouble.fail(now);
         }
     }
@@ -138,12 +139,12 @@ mod tests {
     fn one_late_response_is_no_failure_but_silence_is() {
         let (health, start) = (Health::default(), Instant::now());
         let after = |millis| start + Duration::from_millis(millis);
-        health.slow(after(5));
+        health.slow(after(5), Duration::ZERO);
         assert!(!health.has_failed());
         health.responded();
-        health.slow(after(31));
+        health.slow(after(31), Duration::ZERO);
         assert!(!health.has_failed(), "it answered in between");
-        health.slow(after(56));
+        health.slow(after(56), Duration::ZERO);
         assert!(health.has_failed());
     }
 }

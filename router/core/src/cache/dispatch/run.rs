@@ -15,7 +15,7 @@
 
 mod responses;
 
-use std::{mem, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use ringhold_model::NodeId;
 use ringhold_rpc::Backoff;
@@ -273,12 +273,12 @@ impl<'b> RetryLoop<'b> {
         let flight = &self.flights[at];
         let (connection, was_wanted) = (Arc::clone(&flight.connection), flight.wants_hedge);
         let now = Instant::now();
-        connection.health.slow(now);
+        connection.health.slow(now, self.batch.dispatcher.latencies(flight.at.len()).hedge_delay());
         if now - flight.sent_at >= STALLED_AFTER {
             connection.health.stalled();
         }
         let reads = self.batch.scope.reads;
-        let (mut open, mut again) = (Vec::new(), Vec::new());
+        let (mut open, mut again, mut targets) = (Vec::new(), Vec::new(), BTreeSet::new());
         for op in &flight.at {
             let pending = &mut self.ops[*op];
             let route = self.view.route(pending.hash);
@@ -287,7 +287,8 @@ impl<'b> RetryLoop<'b> {
             }
             pending.was_tried_at(connection.node, route);
             let is_in_flight = |node| is_in_flight_to(&self.flights, *op, node);
-            if pending.target(route, reads, is_in_flight, |_| false).is_some() {
+            if let Some(target) = pending.target(route, reads, is_in_flight, |_| false) {
+                targets.insert(target);
                 open.push(*op);
                 continue;
             }
@@ -300,7 +301,13 @@ impl<'b> RetryLoop<'b> {
         }
         again.into_iter().for_each(|at| self.back_off(at, Next::NotReady));
         // Failing over from a node that is known to be down adds no load, so it costs no budget.
-        let is_allowed = open.is_empty() || connection.health.has_failed() || self.budget_allows();
+        let is_free = open.is_empty() || connection.health.has_failed();
+        // Allowing an event pays for its first call.
+        let paid = usize::from(self.budget_decision.is_none());
+        let is_allowed = is_free || self.budget_allows();
+        if is_allowed && !is_free {
+            self.batch.dispatcher.budget.charge(targets.len() - paid);
+        }
         self.flights[at].wants_hedge = !is_allowed;
         if is_allowed {
             open.into_iter().for_each(|at| self.make_ready(at));
@@ -353,8 +360,8 @@ impl<'b> RetryLoop<'b> {
         self.resume_at = Some(self.resume_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Returns whether the retry budget allows the extra calls for the `Event` that is being handled. The budget is
-    /// charged once per event, because an event causes only a few calls.
+    /// Returns whether the retry budget allows the extra calls for the `Event` that is being handled. The first question
+    /// about an event pays for one call.
     fn budget_allows(&mut self) -> bool {
         *self.budget_decision.get_or_insert_with(|| self.batch.dispatcher.budget.spend())
     }

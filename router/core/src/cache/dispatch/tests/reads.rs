@@ -192,6 +192,26 @@ async fn hedges_are_at_most_a_tenth_of_the_requests_and_some_that_were_saved() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_hedged_batch_pays_for_each_node_that_it_calls() {
+    let mock = MockCluster::start(state(9, &[(3, &[1, 2]), (3, &[1, 3])]));
+    mock.script(1, |asked| Answer::After(23 * MILLI, each(asked, success)));
+    join_all((0..100).map(|_| mock.run(vec![get(0), get(u64::MAX)], Reads::Fresh, soon()))).await;
+    assert_eq!(hedges(&mock), 10, "the ten calls that were saved are enough for five batches");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_that_is_usual_in_a_busy_cluster_is_no_failure() {
+    let mock = three();
+    (0..1_000).for_each(|_| mock.dispatcher.latencies(1).record(100 * MILLI));
+    while mock.dispatcher.budget.spend() {}
+    mock.script(1, |asked| Answer::After(190 * MILLI, each(asked, success)));
+    assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
+    assert_eq!(hedges(&mock), 0);
+    silent(&mock, 1);
+    assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1", "a longer silence still is");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_read_without_budget_is_hedged_when_the_node_turns_out_to_be_silent() {
     let mock = three();
     while mock.dispatcher.budget.spend() {}
