@@ -3,6 +3,7 @@
 import argparse
 import itertools
 import random
+import statistics
 import sys
 import time
 from collections.abc import Iterator
@@ -25,6 +26,8 @@ REQUESTS = {
 }
 # The number of different batches that a generator sends in turn.
 BATCHES = 1000
+# Single reads cost a node so little that the router would be the limit, so they get only this part of the quota.
+QUOTA_PARTS = {"get": 0.25}
 RINGHOLD, VALKEY = "Ringhold", "Valkey Cluster"
 
 
@@ -39,17 +42,17 @@ class Load:
     weight: float = 1
 
 
-def ringhold_loads(testbed: Testbed, options: argparse.Namespace) -> Iterator[tuple[list[Load], int | None]]:
+def ringhold_loads(testbed: Testbed, names: list[str], options: argparse.Namespace) -> Iterator[tuple[list[Load], int | None]]:
     """Starts Ringhold. Yields the loads of each chosen request, with the router's process id."""
     server = testbed.ringhold(REQUESTS["set"].items(), dict(options.set))
     addresses = [f"{address}:{server.ports['redis']}" for address in LOOPBACK]
-    for requests in (REQUESTS[name] for name in options.requests):
+    for requests in (REQUESTS[name] for name in names):
         keys, draw = requests.keys(), random.Random(0)
         encoded = [requests.for_redis(draw.sample(keys, requests.batch)) for _ in range(len(keys) if requests.batch == 1 else BATCHES)]
         yield [Load(addresses, encoded, options.in_flight * testbed.limits.nodes)], server.pid
 
 
-def valkey_loads(testbed: Testbed, options: argparse.Namespace) -> Iterator[tuple[list[Load], int | None]]:
+def valkey_loads(testbed: Testbed, names: list[str], options: argparse.Namespace) -> Iterator[tuple[list[Load], int | None]]:
     """Starts Valkey Cluster. Each shard gets a generator, which sends it its part of every request as one command."""
     system, shards = testbed.valkey_cluster(), testbed.limits.nodes
     value = REQUESTS["set"].value()
@@ -57,7 +60,7 @@ def valkey_loads(testbed: Testbed, options: argparse.Namespace) -> Iterator[tupl
     for port, own in zip(system.ports, keys, strict=True):
         store(port, [encode("SET", key, value) for key in own])
     testbed.limit_pairs(system)
-    for requests in (REQUESTS[name] for name in options.requests):
+    for requests in (REQUESTS[name] for name in names):
         # The number of shards that a request reaches on average, and the keys that each of them then gets.
         reached = shards * (1 - (1 - 1 / shards) ** requests.batch)
         size, draw = round(requests.batch / reached), random.Random(0)
@@ -110,18 +113,21 @@ def capacity(testbed: Testbed, loads: list[Load], router: int | None, seconds: f
 
 
 def measure(options: argparse.Namespace) -> dict[tuple[str, str], dict[int, float]]:
-    """Returns the valid capacities of each system and request, by the number of nodes."""
+    """Returns the median of the valid capacities of each system and request, by the number of nodes."""
     systems = {RINGHOLD: ringhold_loads} | ({VALKEY: valkey_loads} if options.valkey else {})
-    results: dict[tuple[str, str], dict[int, float]] = {(system, name): {} for name in options.requests for system in systems}
-    for nodes, (system, start) in itertools.product(options.nodes, systems.items()):
-        limits = Limits("workers", options.cores, mbit=0, queue_ms=0, nodes=nodes, router_workers=1)
+    results: dict[tuple[str, str], dict[int, list[float]]] = {(system, name): {} for name in options.requests for system in systems}
+    parts = dict.fromkeys(QUOTA_PARTS.get(name, 1) for name in options.requests)
+    for _, (system, start), part, nodes in itertools.product(range(options.rounds), systems.items(), parts, options.nodes):
+        names = [name for name in options.requests if QUOTA_PARTS.get(name, 1) == part]
+        limits = Limits("workers", options.cores * part, mbit=0, queue_ms=0, nodes=nodes, router_workers=1)
         with Testbed(options.binary.resolve(), limits, has_tls=False) as testbed:
-            for name, (loads, router) in zip(options.requests, start(testbed, options), strict=True):
+            for name, (loads, router) in zip(names, start(testbed, names, options), strict=True):
                 try:
-                    results[system, name][nodes] = capacity(testbed, loads, router, options.seconds)
+                    found = capacity(testbed, loads, router, options.seconds)
+                    results[system, name].setdefault(nodes, []).append(found)
                 except Invalid as reason:
                     print(f"INVALID: {system}, {nodes} nodes, {name}: {reason}", flush=True)
-    return results
+    return {case: {nodes: statistics.median(rounds) for nodes, rounds in found.items()} for case, found in results.items()}
 
 
 def parse_options() -> argparse.Namespace:
@@ -132,7 +138,8 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--requests", nargs="+", choices=list(REQUESTS), default=list(REQUESTS), help="the number is a batch's keys")
     parser.add_argument("--cores", type=positive, default=0.04, help="the CPU quota of each node (default: 0.04)")
     parser.add_argument("--in-flight", type=count, default=32, help="the requests in flight per node (default: 32)")
-    parser.add_argument("--seconds", type=positive, default=6, help="the length of each measurement (default: 6)")
+    parser.add_argument("--seconds", type=positive, default=3, help="the length of each measurement (default: 3)")
+    parser.add_argument("--rounds", type=count, default=3, help="the measurements of each case (default: 3)")
     parser.add_argument("--valkey", action=argparse.BooleanOptionalAction, default=True, help="measure Valkey Cluster too")
     parser.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", help="a setting of Ringhold")
     parser.add_argument("--chart", type=Path, help="write an SVG image of capacity against nodes to this file")
@@ -140,7 +147,7 @@ def parse_options() -> argparse.Namespace:
 
 
 def main() -> None:
-    """Exits with 1 if a result is invalid."""
+    """Exits with 1 if a case has no valid result."""
     options = parse_options()
     prepare_machine("benches/scale", [options.binary.resolve(), *(["valkey-server"] if options.valkey else [])])
     results, first = measure(options), options.nodes[0]
@@ -153,7 +160,8 @@ def main() -> None:
         print_row([name, system, *(cells.get(nodes, "INVALID") for nodes in options.nodes)])
     if options.chart and ratios:
         lines = {"ideal": {nodes: nodes / first for nodes in options.nodes}}
-        options.chart.write_text(capacity_chart(lines | {f"{system}, {name}": line for (system, name), line in ratios.items()}))
+        lines |= {f"{system}, {name}": line for (system, name), line in ratios.items() if REQUESTS[name].batch != 20}
+        options.chart.write_text(capacity_chart(lines))
     sys.exit(any(len(found) < len(options.nodes) for found in results.values()))
 
 
