@@ -141,12 +141,15 @@ impl Request {
         let _held = Held(queue, self.held);
         // The first request may have counted on this one to release its memory.
         usage.budget.released.notify_waiters();
-        let _first = queue.first_holder.lock().await;
+        let first = queue.first_holder.lock().await;
         let is_blocked = || {
             let waiting = queue.held.load(SeqCst);
             usage.budget.is_blocked_by(waiting, self.more) || usage.allows(&account.tenant, waiting, self.more)
         };
-        self.grow(is_blocked).await;
+        if timeout(FIRST_FOR, self.grow(&is_blocked)).await.is_err() {
+            drop(first);
+            self.grow(&is_blocked).await;
+        }
     }
 
     /// Takes the memory as soon as the budget has room, or `may_exceed` returns true.

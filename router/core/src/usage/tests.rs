@@ -152,6 +152,19 @@ async fn requests_that_hold_memory_do_not_wait_for_each_other() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_holder_that_needs_much_lets_those_finish_that_need_little() {
+    let usage = usage();
+    let grow = async |held: usize, after_ms: u64, more: usize| {
+        hold_in_turn(held * MIB).await?;
+        tokio::time::sleep(Duration::from_millis(after_ms)).await;
+        hold_in_turn(more * MIB).await
+    };
+    let requests = [(1, 1, 31)].into_iter().chain([(4, 2, 6); 15]);
+    let outcomes = join_all(requests.map(|(held, after_ms, more)| usage.meter(None, grow(held, after_ms, more)))).await;
+    assert_eq!(outcomes, [const { Ok(()) }; 16]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_that_holds_memory_waits_for_those_that_are_running() {
     let (usage, start) = (usage(), tokio::time::Instant::now());
     let grow = async {
