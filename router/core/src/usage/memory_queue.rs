@@ -4,6 +4,7 @@
 //! their own, because the others may be waiting for just that memory.
 
 use std::{
+    pin::pin,
     sync::{
         Arc,
         atomic::{
@@ -25,7 +26,7 @@ use super::{
 };
 use crate::failure::OutOfMemory;
 
-/// The time for which the first request keeps later ones waiting, although they may be smaller and fit.
+/// The time for which earlier requests keep a later one waiting, although it may be smaller and fit.
 const FIRST_FOR: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
@@ -111,7 +112,12 @@ impl Request {
         let (since, request_timeout) = (Instant::now(), self.holder.usage.request_timeout());
         let _place = queue.enter(self.clients_hang_up, since);
         let waiting = async {
-            let first = queue.first.lock().await;
+            let mut locking = pin!(queue.first.lock());
+            let first = match timeout(FIRST_FOR, &mut locking).await {
+                Ok(first) => first,
+                Err(_) if try_hold(self.more) => return true,
+                Err(_) => locking.await,
+            };
             if queue.sheds(since.elapsed(), request_timeout) {
                 return false;
             }

@@ -137,6 +137,14 @@ async fn requests_wait_for_memory_and_a_large_one_does_not_block_the_small() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_request_passes_many_large_ones_at_once() {
+    let usage = usage();
+    let _held = connection(&usage, Share::NO_NAMESPACE.0, 50).unwrap();
+    let waits = join_all([30; 20].into_iter().chain([1]).map(|mebibytes| upload(&usage, mebibytes))).await;
+    assert_eq!(waits[20], Ok(0));
+}
+
+#[tokio::test(start_paused = true)]
 async fn requests_that_hold_memory_do_not_wait_for_each_other() {
     let usage = usage();
     let grow = async || {
