@@ -149,6 +149,21 @@ async fn a_node_drains_and_removes_itself_only_while_three_nodes_stay() {
 }
 
 #[tokio::test]
+async fn a_node_with_a_last_live_replica_copies_it_instead_of_waiting_for_its_drain() {
+    let mut fleet = start(5, &["--drain-on-stop", "true"]).await;
+    let (cluster, place) = (fleet.cluster().await, fleet.api().get("/api/cache/locate/k0").await.ok());
+    let number_of = |id: &Value| (0..5).find(|number| fleet.id_in(&cluster, *number) == id.as_u64()).unwrap();
+    let mut members = [&place["primary"], &place["copies"][0]];
+    members.sort_by_key(|id| **id == cluster["leader"]);
+    let [crashed, stopping] = members.map(number_of);
+    fleet.kill(&[crashed]);
+    fleet.terminate_together(&[stopping]);
+    let log = fleet.log(stopping);
+    assert!(log.contains(&format!("{STAYS_A_MEMBER} the other replicas of one of its ranges are down")), "{log}");
+    assert_items_kept(&fleet).await;
+}
+
+#[tokio::test]
 async fn a_node_stays_a_member_in_maintenance_mode_or_if_its_drain_is_incomplete() {
     let mut fleet = start(4, &["--drain-on-stop", "true", "--stop-timeout", "20s"]).await;
     cli(&fleet, "cluster maintenance on");

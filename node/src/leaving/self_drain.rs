@@ -13,7 +13,11 @@ use ringhold_raft::ProposeError;
 use ringhold_rpc::Deadline;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{POLL_INTERVAL, STALL_MAX, Signal, burden::holds_replicas, peers::Peers};
+use super::{
+    POLL_INTERVAL, STALL_MAX, Signal,
+    burden::{holds_replicas, replicas},
+    peers::Peers,
+};
 use crate::node::Node;
 
 /// The number of nodes that must stay. Fewer would be left with a single voter.
@@ -33,6 +37,8 @@ enum Obstacle {
     TooFew,
     #[error("moves are paused")]
     Paused,
+    #[error("the other replicas of one of its ranges are down")]
+    LastReplica,
     #[error("its drain was cancelled")]
     Cancelled,
     #[error("its drain did not finish within {} s", .0.as_secs())]
@@ -114,10 +120,21 @@ impl<'a> SelfDrain<'a> {
                 Some(NodeState::Active) => return Err(Obstacle::Cancelled),
                 _ if !holds_replicas(&state, self.me) => return Ok(()),
                 _ if state.settings.moves_paused => return Err(Obstacle::Paused),
+                _ if self.has_last_replica(&state, &staying) => return Err(Obstacle::LastReplica),
                 _ if led_at.elapsed() >= STALL_MAX => return Err(ProposeError::NoLeader.into()),
                 _ => sleep(POLL_INTERVAL).await,
             }
         }
+    }
+
+    /// Returns whether all other members of one of this node's ranges are down. A drain then waits for them, whereas an ordinary
+    /// stop copies the range at once.
+    fn has_last_replica(&self, state: &ClusterState, staying: &BTreeSet<NodeId>) -> bool {
+        let is_down = |id: NodeId| !staying.contains(&id) && self.node.base.control.probes().is_failing(id);
+        replicas(state, self.me).any(|(_, record)| {
+            record.in_sync.len() > 1
+                && record.in_sync.iter().all(|member| member.node == self.me || is_down(member.node))
+        })
     }
 
     /// Checks that the node may leave, counting only the peers that serve now.
