@@ -16,7 +16,8 @@ use crate::{
 };
 
 /// The fail points that hardly any seed detects, each with the file of the unit test that covers it instead.
-const ELSEWHERE: [(FailPoint, &str); 3] = [
+const ELSEWHERE: [(FailPoint, &str); 4] = [
+    (ForgetUnseenWrites, "node/engine/src/tests/cluster/tiers.rs"),
     (ServeRetainedRecords, "node/engine/src/tests/cluster/retained.rs"),
     (WriteWithoutLease, "node/engine/src/tests/cluster/leases.rs"),
     (TakeLeaseGivenUp, "raft/src/lease/tests/needed.rs"),
@@ -91,7 +92,7 @@ fn has_trouble_of_its_own(point: FailPoint) -> bool {
     )
 }
 
-/// Returns the scenario for a fail point that concerns rows. The nodes are full in all of them.
+/// Returns the scenario for a fail point that concerns rows.
 fn of_rows(seed: u64, point: FailPoint) -> Scenario {
     let (number, trouble, sicknesses) = match point {
         DropUnwrittenValues => (7, Trouble::PowerCut, vec![Sickness::DamagesRows]),
@@ -99,7 +100,29 @@ fn of_rows(seed: u64, point: FailPoint) -> Scenario {
         TrustDamagedRows => (0, Trouble::SickDisk, vec![Sickness::DamagesRows]),
         _ => (1, Trouble::StoreOutage, vec![Sickness::Fails]),
     };
-    Scenario { troubles: [trouble].into(), sicknesses, ..Scenario::sick_stores(seed, number) }
+    let usual = Scenario {
+        troubles: [trouble].into(),
+        sicknesses,
+        tags: 0,
+        max_items: 6,
+        ..Scenario::sick_stores(seed, number)
+    };
+    match point {
+        // Both replicas must drop the value before either has written its row.
+        DropUnwrittenValues => Scenario { rows_ms: 150, max_items: 2, replication_factor: 2, keys: 48, ..usual },
+        // The write must still wait for the journal when it is invalidated, and must stay its key's last one.
+        ForgetInvalidatedWrites => Scenario {
+            rows_ms: 150,
+            acks_from_memory: true,
+            max_items: 0,
+            tags: 2,
+            keys: 96,
+            clients: 8,
+            increments: 0.0,
+            ..usual
+        },
+        _ => usual,
+    }
 }
 
 fn of(seed: u64, point: FailPoint) -> Scenario {

@@ -19,6 +19,7 @@ use crate::{
     history::Call,
     invariants, places,
     scenario::Scenario,
+    store::USUAL_DELAY_MS,
     trace::Trace,
     world::World,
 };
@@ -32,6 +33,8 @@ const SETTLE_MS: u64 = 1_500;
 const SERVED_MAX_MS: u64 = 8_000;
 /// The time within which a healed cluster must converge. It is longer than any timeout in the cluster.
 const HEAL_MAX_MS: u64 = 60_000;
+/// The longest time for which a node's circuit breaker still refuses calls to a store that has recovered.
+const BREAKER_OPEN_MS: u64 = 6_000;
 /// The time within which every client's last call must end. It exceeds the longest request timeout.
 const CALL_MAX_MS: u64 = 10_000;
 /// The client id of the final reads and writes.
@@ -131,7 +134,9 @@ impl Run {
         self.director.heal(&mut self.world);
         self.is_healed = true;
         let healed_ms = now_ms();
-        self.world.serves_since = self.world.serves_since.or(Some((healed_ms, SERVED_MAX_MS)));
+        // Slow disks slow the clients down too, so a range may get no request for a long time.
+        let served_max_ms = SERVED_MAX_MS + 60 * (self.world.scenario.rows_ms - USUAL_DELAY_MS);
+        self.world.serves_since = self.world.serves_since.or(Some((healed_ms, served_max_ms)));
         if !self.converges_within("healing", HEAL_MAX_MS, false) {
             return;
         }
@@ -141,6 +146,9 @@ impl Run {
             self.outcome
                 .violations
                 .push("after healing, a node has no dictionary or the documents cannot be read".to_owned());
+        }
+        if !self.world.scenario.sicknesses.is_empty() {
+            self.step_until(BREAKER_OPEN_MS, |_| false);
         }
         self.world.work.is_over.store(true, Relaxed);
         let work = self.world.work.clone();

@@ -221,6 +221,8 @@ pub(crate) struct Scenario {
     pub(crate) storage: Option<Storage>,
     /// The faults that [`Trouble::SickDisk`] draws from.
     pub(crate) sicknesses: Vec<Sickness>,
+    /// The longest delay of the store on a node's own disk.
+    pub(crate) rows_ms: u64,
     /// Whether the items' namespace has `write_behind_ack=memory`.
     pub(crate) acks_from_memory: bool,
     /// Whether maintenance mode is on from the beginning.
@@ -303,6 +305,7 @@ impl Scenario {
             persists: false,
             storage: None,
             sicknesses: Vec::new(),
+            rows_ms: crate::store::USUAL_DELAY_MS,
             acks_from_memory: false,
             is_in_maintenance: false,
             is_lossless: false,

@@ -8,15 +8,20 @@ use ringhold_node::backend::{CallFuture, DiskSpace, Driver, Error, Put, Row, Row
 
 use crate::determinism::now_ms;
 
+/// The longest delay of a store that is not slow.
+pub(crate) const USUAL_DELAY_MS: u64 = 15;
+
 /// The rows, each with the simulated time at which it expires.
 type Rows = BTreeMap<RowKey, (Row, u64)>;
 
 /// A node's disk or a shared server. All clones have the same rows.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(crate) struct Store {
     rows: Arc<Mutex<Rows>>,
     health: Arc<Mutex<Health>>,
     is_shared: bool,
+    /// The longest delay before a call takes effect, and again before its response.
+    delay_ms: u64,
 }
 
 /// The ways in which a store half works.
@@ -41,8 +46,12 @@ struct Health {
 }
 
 impl Store {
+    pub(crate) fn on_disk(delay_ms: u64) -> Self {
+        Self { rows: Arc::default(), health: Arc::default(), is_shared: false, delay_ms }
+    }
+
     pub(crate) fn shared() -> Self {
-        Self { is_shared: true, ..Self::default() }
+        Self { is_shared: true, ..Self::on_disk(USUAL_DELAY_MS) }
     }
 
     pub(crate) fn fall_sick(&self, sickness: Sickness) {
@@ -73,7 +82,7 @@ impl Store {
 
     /// Runs `call` between two random delays, so that a crash can come before its effect, or between that and its response.
     fn call<'a, T: Send>(&'a self, call: impl FnOnce(&mut Rows) -> T + Send + 'a) -> CallFuture<'a, T> {
-        let delay = || tokio::time::sleep(Duration::from_millis(rand::random_range(1..15)));
+        let delay = move || tokio::time::sleep(Duration::from_millis(rand::random_range(1..self.delay_ms)));
         Box::pin(async move {
             delay().await;
             while self.is(Sickness::Stalls) {

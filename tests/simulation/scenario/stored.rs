@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ringhold_model::config::Strategy;
 
 use super::{Scenario, Trouble};
-use crate::store::Sickness;
+use crate::store::{Sickness, USUAL_DELAY_MS};
 
 /// Where the items of a run are stored besides memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +79,9 @@ impl Scenario {
             troubles,
             sicknesses: unwritable.chain([Sickness::DamagesRows, Sickness::LosesRows]).collect(),
             max_items: if number % 3 == 2 { 0 } else { 6 },
-            tags: 12,
+            // An invalidation removes half of the items, so frequent ones leave none to evict, damage or lose.
+            tags: [0, 1, 0, 12][(seed % 4) as usize],
+            rows_ms: if seed % 7 < 3 { 100 } else { USUAL_DELAY_MS },
             clears: 0,
             is_one_by_one: true,
             pause_ms: (1_500, 3_000),
