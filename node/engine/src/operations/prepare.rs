@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     records::{RecordLocation, Slot},
-    table::{Engine, Now, Outcome},
+    table::{Engine, Now, Outcome, Shard},
 };
 
 /// The maximum number of attempts at one operation, between which expired records are freed. After that, the router
@@ -75,6 +75,22 @@ impl Engine {
         Err(Fault::Overloaded)
     }
 
+    /// Returns whether a read shows another record than `current`, because the key's last write is not committed yet (rule S5).
+    fn is_read_outdated(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &Shard,
+        op: &PointOp<'_>,
+        current: Option<&Slot>,
+    ) -> bool {
+        let part = &shard.parts[shard.part_index(&self.shared, op.hash)];
+        part.uncommitted(context.info.key(), op.hash, op.key.as_bytes()).is_some_and(|effect| {
+            let is_cleared = effect.generation != shard.generation(context.info);
+            let shown = effect.before.as_ref().filter(|record| !is_cleared && !record.is_due(context.now, false));
+            shown.map(|record| record.block.version()) != current.map(|slot| slot.block().version())
+        })
+    }
+
     fn prepare_one(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Prepared, Fault> {
         let (n, when, ttl, record) = match &op.action {
             Action::Set { n, record } | Action::Swap { n, record } | Action::Increment { n, record, .. } => {
@@ -112,6 +128,12 @@ impl Engine {
         }
         let current = shard.find_for_write(&self.shared, context.info, (op.hash, op.key.as_bytes()), context.now);
         let current = current.map(|at| shard.slots.get(at));
+        // The caller computes the new row from a read. If that misses a write, the row would replace a newer one.
+        if matches!(op.action, Action::Swap { .. } | Action::Increment { .. } | Action::Touch { .. })
+            && self.is_read_outdated(context, &shard, op, current)
+        {
+            return Err(Fault::Busy);
+        }
         let conflict = unmet(when, current, context.token(&self.shared, &shard, op));
         let conflict = conflict.or_else(|| match (&op.action, current.map(Slot::block)) {
             (Action::Edit { edit, .. }, Some(block)) => kind_conflict(edit, block),

@@ -3,12 +3,12 @@
 use ringhold_model::{
     RangeId,
     config::{Backend, CacheConfig},
-    wire::Action,
+    wire::{Action, Fault, Ttl},
 };
 
 use super::world::World;
 use crate::{
-    RecordLocation,
+    Outcome, Prepared, RecordLocation,
     tests::{
         rig::{DEFAULT, unlimited},
         tiers::{TEXT, unwritten, written},
@@ -94,4 +94,16 @@ fn a_full_replica_journals_a_write_that_arrives_with_its_invalidation() {
         assert!(engine.unwritten(location, world.now()).is_empty());
         assert_eq!((engine.dirty_count(), engine.unwritten_count()), (0, 0));
     }
+}
+
+#[test]
+fn no_row_is_computed_from_a_read_that_misses_an_uncommitted_write() {
+    let mut world = World::calm_with(unlimited());
+    let key = world.key_in(0, 0);
+    world.put(0, &key, &written(1));
+    drop(world.set(0, &key, &written(2)));
+    let touch = Action::Touch { n: world.n(), ttl: Ttl::Never, when: Vec::new() };
+    assert!(matches!(world.prepare(0, &key, touch.clone()), Prepared::Told(Outcome::Failed(Fault::Busy))));
+    world.deliver_all();
+    assert!(matches!(world.prepare(0, &key, touch), Prepared::Go(_)));
 }
