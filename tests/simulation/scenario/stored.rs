@@ -78,10 +78,10 @@ impl Scenario {
             acks_from_memory,
             troubles,
             sicknesses: unwritable.chain([Sickness::DamagesRows, Sickness::LosesRows]).collect(),
-            max_items: if number % 3 == 2 { 0 } else { 6 },
+            max_items: [6, 3, 0][(number % 3) as usize],
             // An invalidation removes half of the items, so frequent ones leave none to evict, damage or lose.
             tags: [0, 1, 0, 12][(seed % 4) as usize],
-            rows_ms: if seed % 7 < 3 { 100 } else { USUAL_DELAY_MS },
+            rows_ms: if seed % 7 < 3 { 150 } else { USUAL_DELAY_MS },
             clears: 0,
             is_one_by_one: true,
             pause_ms: (1_500, 3_000),

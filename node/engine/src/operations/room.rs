@@ -180,7 +180,11 @@ impl Engine {
                     // Ask only for the resource that is short, so that other nodes evict nothing that would not help.
                     let budget = self.budget(&pool, short);
                     let lacking = match budget.lacking(1, charge) {
-                        (0, 0) => (1, charge),
+                        // There is room below a ceiling, which this write may not use.
+                        (0, 0) => {
+                            let (items, bytes) = budget.short(1, charge);
+                            (items.min(1), bytes.min(charge))
+                        }
                         (items, 0) => (items, 0),
                         (items, bytes) => (items, bytes + headroom(budget)),
                     };
