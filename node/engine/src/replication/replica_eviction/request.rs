@@ -119,7 +119,7 @@ impl Engine {
     /// Asks a primary to free this many items and bytes on this node. Returns `false` if there is no primary to ask.
     ///
     /// The request goes to the primary with the most records here, which is the least likely to evict a record that was
-    /// just written.
+    /// just written. But items without their values free no item, so then each primary has a chance.
     pub(crate) fn ask_for_room(
         &self,
         pool: &Arc<Pool>,
@@ -157,7 +157,11 @@ impl Engine {
                 }
             }
         }
-        let most = primaries.into_iter().max_by_key(|(_, held)| held.items);
+        let most = if bytes_short == 0 && self.has_tiers() {
+            draw(primaries, now.mono_ms)
+        } else {
+            primaries.into_iter().max_by_key(|(_, held)| held.items)
+        };
         let Some((primary, PrimaryHoldings { largest: Some((_, range, epoch, membership)), .. })) = most else {
             return false;
         };
@@ -169,6 +173,13 @@ impl Engine {
         );
         true
     }
+}
+
+/// Picks a primary by `seed`, with a chance that is proportional to its items.
+fn draw(primaries: BTreeMap<NodeId, PrimaryHoldings>, seed: u64) -> Option<(NodeId, PrimaryHoldings)> {
+    let total: u64 = primaries.values().map(|held| held.items).sum();
+    let mut left = (seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16).checked_rem(total)?;
+    primaries.into_iter().find(|(_, held)| left.checked_sub(held.items).inspect(|rest| left = *rest).is_none())
 }
 
 impl Shard {
