@@ -3,6 +3,7 @@
 use ringhold_model::{
     RangeId,
     config::{Backend, CacheConfig},
+    fail_point::FailPoint,
     wire::{Action, Fault, Ttl},
 };
 
@@ -71,6 +72,15 @@ fn replicas_learn_what_the_backend_has_and_know_what_it_lacks_after_a_takeover()
 
 #[test]
 fn a_full_replica_journals_a_write_that_arrives_with_its_invalidation() {
+    assert_invalidated_write_is_journalled();
+    let broken = std::thread::spawn(|| {
+        FailPoint::ForgetUnseenWrites.set();
+        assert_invalidated_write_is_journalled();
+    });
+    assert!(broken.join().is_err() || !cfg!(debug_assertions), "the test passes without the rule");
+}
+
+fn assert_invalidated_write_is_journalled() {
     let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
     let (key, other, own) = (world.key_in(0, 0), world.key_in(0, 1), world.key_in(1, 0));
     // The old value leaves memory, so that overwriting it needs room.
