@@ -99,10 +99,15 @@ impl Engine {
     /// possible. The record with the hash `protected_hash`, which is about to be overwritten, is never evicted. The
     /// caller must hold no lock.
     pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
+        self.free_unused(pool, short, now) || self.evict(pool, short, (protected_hash, false), now)
+    }
+
+    /// Frees some expired or retained records. Returns false if there are none.
+    #[inline]
+    fn free_unused(&self, pool: &Pool, short: FullLimit, now: Now) -> bool {
         self.free_expired(now.mono_ms)
             || self.expire_some_fields(now, &mut SLOTS_PER_LOCK.clone())
             || self.free_retained(short.own_pool(pool))
-            || self.evict(pool, short, protected_hash, now)
     }
 
     /// Frees some expired records. Returns false if there are none, or if the bounded search found none.
@@ -171,7 +176,8 @@ impl Engine {
         let (items, bytes) = (needed(shortage.items, free_items), needed(shortage.bytes, free_bytes));
         let mut freed = 0;
         while freed < EVICTIONS_MAX && budget.lacking(items, bytes) != (0, 0) {
-            if !self.make_room(pool, short, None, now) {
+            let lacks_only_items = budget.lacking(items, bytes).1 == 0;
+            if !self.free_unused(pool, short, now) && !self.evict(pool, short, (None, lacks_only_items), now) {
                 break;
             }
             freed += 1;

@@ -55,6 +55,8 @@ struct EvictionContext<'a> {
     large: LargeInUse,
     /// The pool whose own limit is reached. `None` stands for the node's limit.
     only: Option<&'a Arc<Pool>>,
+    /// Whether only items are lacking, whichever limit is nearer.
+    lacks_only_items: bool,
 }
 
 impl Engine {
@@ -69,14 +71,28 @@ impl Engine {
     }
 
     /// Evicts the next victim for the given limit. Returns false if nothing is evictable.
-    pub(crate) fn evict(&self, pool: &Arc<Pool>, short: FullLimit, protected_hash: Option<u64>, now: Now) -> bool {
+    pub(crate) fn evict(
+        &self,
+        pool: &Arc<Pool>,
+        short: FullLimit,
+        (protected_hash, lacks_only_items): (Option<u64>, bool),
+        now: Now,
+    ) -> bool {
         if self.is_relisting() {
             self.list_a_victim((short == FullLimit::Pool).then_some(pool));
         }
         let budget = self.budget(pool, short);
         let (cause, large) = (Cause::in_budget(budget), LargeInUse::of(budget, now));
-        let context =
-            EvictionContext { cause, now_ms: now.mono_ms, protected_hash, pools: &[], idlest: None, large, only: None };
+        let context = EvictionContext {
+            cause,
+            now_ms: now.mono_ms,
+            protected_hash,
+            pools: &[],
+            idlest: None,
+            large,
+            only: None,
+            lacks_only_items,
+        };
         match (short, &pool.budget) {
             (FullLimit::Pool, Some(_)) => {
                 self.evict_from(slice::from_ref(pool), budget, EvictionContext { only: Some(pool), ..context })
@@ -102,7 +118,7 @@ impl Engine {
         let context = EvictionContext { pools, idlest: idlest.filter(|_| !are_structures_last), ..context };
         let mut without = [false; POOL_LISTS];
         without[STRUCTURES_LIST] = are_structures_last;
-        while let Some(list) = fullest_list(pools, budget.is_bound_by_items(), without) {
+        while let Some(list) = fullest_list(pools, context.lacks_only_items || budget.is_bound_by_items(), without) {
             if list == UNCACHED && self.spares_stored_items(context.only.map(Arc::as_ref), pools) {
                 without[list] = true;
                 continue;

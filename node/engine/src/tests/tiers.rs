@@ -379,3 +379,12 @@ fn no_stored_item_makes_room_for_a_replica_in_place_of_pinned_values() {
         assert_eq!(item(&rig, "stored0").is_some(), !is_flushed, "without pinned values, there are too many items");
     }
 }
+
+#[test]
+fn a_lack_of_items_removes_no_item_that_has_no_value() {
+    let mut rig = Rig::new(CacheConfig { max_items: 3, max_memory: 1 << 20, ..unlimited() });
+    let keys: Vec<_> = (0..5).map(|n| format!("k{n}")).collect();
+    keys.iter().for_each(|key| rig.put(key, written(1).as_bytes()));
+    rig.engine.evict_for(&rig.engine.view.load(), Shortage { space: None, items: 4, bytes: 0 }, rig.now);
+    assert!(keys.iter().all(|key| item(&rig, key).is_some_and(|item| item.block.is_uncached())));
+}
