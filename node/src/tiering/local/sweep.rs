@@ -27,7 +27,9 @@ pub(in crate::tiering) async fn sweep_rows(
     let rows: Vec<_> = rows.iter().map(named).collect();
     // A row stays until its successor is written, and a journal's row until the backend's older row is gone.
     let is_spared = |engine: &Engine, location: RecordLocation| {
-        engine.is_unwritten(location) || engine.has_dropped(location.backend, location)
+        engine.is_unwritten(location)
+            || !engine.valueless(location, tiering.base.clock.now()).is_empty()
+            || engine.has_dropped(location.backend, location)
     };
     let (orphans, _locks) = lock_orphans(tiering, of, &rows, is_spared).await?;
     store.delete_unchanged(&orphans, deadline).await.ok()
@@ -54,7 +56,7 @@ async fn lock_orphans<'a>(
     tiering: &'a Tiering,
     of: Rows,
     rows: &[(RecordLocation, (RowKey, Stamp))],
-    is_spared: fn(&Engine, RecordLocation) -> bool,
+    is_spared: impl Fn(&Engine, RecordLocation) -> bool,
 ) -> Option<(Vec<(RowKey, Stamp)>, Vec<MutexGuard<'a, ()>>)> {
     let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
     // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
