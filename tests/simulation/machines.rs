@@ -111,7 +111,7 @@ pub(crate) fn node(
         timings,
     };
     let control = ControlProcess::new(options, Arc::clone(&connector)).with_starts(machine.starts.clone());
-    let (handle, settings, own) = (control.handle(), (chunk_bytes, persists), Box::new(machine.rows.clone()));
+    let (handle, settings, own) = (control.handle(), (chunk_bytes, persists), Box::new(machine.rows.open()));
     let node = match storage {
         None => NodeProcess::persisting(handle, chunk_bytes, persists),
         Some(Storage::OwnDisks(_)) => NodeProcess::storing(handle, settings, own, None),

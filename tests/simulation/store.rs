@@ -54,6 +54,12 @@ impl Store {
         Self { is_shared: true, ..Self::on_disk(USUAL_DELAY_MS) }
     }
 
+    /// Returns the driver for a new process, which knows nothing of earlier setbacks.
+    pub(crate) fn open(&self) -> Self {
+        self.health.lock().setbacks = 0;
+        self.clone()
+    }
+
     pub(crate) fn fall_sick(&self, sickness: Sickness) {
         let (mut rows, mut health) = (self.rows.lock(), self.health.lock());
         health.sickness = Some(sickness);
