@@ -6,10 +6,13 @@ use ringhold_model::key::key_hash;
 use ringhold_rpc::Deadline;
 use tokio::sync::MutexGuard;
 
+use super::write::newest;
 use crate::tiering::{
     Store, Tiering,
     folder::{Folder, is_separate},
 };
+
+type LocatedRow = (RecordLocation, (RowKey, Stamp));
 
 /// Deletes the orphans among `rows`. Returns their number, or `None` on an error.
 pub(in crate::tiering) async fn sweep_rows(
@@ -32,6 +35,7 @@ pub(in crate::tiering) async fn sweep_rows(
             || engine.has_dropped(location.backend, location)
     };
     let (orphans, _locks) = lock_orphans(tiering, of, &rows, is_spared).await?;
+    let orphans: Vec<_> = orphans.into_iter().map(|(_, row)| row.clone()).collect();
     store.delete_unchanged(&orphans, deadline).await.ok()
 }
 
@@ -40,13 +44,22 @@ pub(in crate::tiering) async fn sweep_rows(
 pub(in crate::tiering) async fn sweep_located(
     tiering: &Tiering,
     (of, store): (Rows, &Store),
-    rows: &[(RecordLocation, (RowKey, Stamp))],
+    rows: &[LocatedRow],
     deadline: Deadline,
 ) -> Option<u64> {
     let (orphans, _locks) = lock_orphans(tiering, of, rows, |_, _| false).await?;
     if orphans.is_empty() {
         return Some(0);
     }
+    let engine = tiering.engine()?;
+    // An interrupted write may have left a newer row, which must go too unless the key still has a record (rule R3).
+    let widened = |(location, (key, stamp)): &LocatedRow| {
+        let any = newest(*stamp);
+        let is_unused = of != Rows::Journal
+            && !engine.names_row_in_folder(*location, &key.key, any.number, is_separate(&key.namespace));
+        (key.clone(), if is_unused { any } else { *stamp })
+    };
+    let orphans: Vec<_> = orphans.into_iter().map(widened).collect();
     let gone = store.delete(&orphans, deadline).await.ok()?;
     Some(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
 }
@@ -55,15 +68,15 @@ pub(in crate::tiering) async fn sweep_located(
 async fn lock_orphans<'a>(
     tiering: &'a Tiering,
     of: Rows,
-    rows: &[(RecordLocation, (RowKey, Stamp))],
+    rows: &'a [LocatedRow],
     is_spared: impl Fn(&Engine, RecordLocation) -> bool,
-) -> Option<(Vec<(RowKey, Stamp)>, Vec<MutexGuard<'a, ()>>)> {
+) -> Option<(Vec<&'a LocatedRow>, Vec<MutexGuard<'a, ()>>)> {
     let (engine, cluster) = (tiering.engine()?, tiering.base.control.cluster_id());
     // Lock the keys to wait for writes in progress. A write stores its row before its stub, and in between the row
     // would be mistaken for an orphan.
     let locks = tiering.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
     let (state, standby_ranges) = (tiering.base.control.state(), tiering.standby_ranges.lock());
-    let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
+    let is_orphan = |(location, (key, stamp)): &&LocatedRow| {
         let is_named = match of {
             Rows::Of(_) => engine.names_row_in_folder(*location, &key.key, stamp.number, is_separate(&key.namespace)),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
@@ -71,6 +84,5 @@ async fn lock_orphans<'a>(
         stamp.cluster != cluster
             || !(is_named || is_spared(engine, *location) || standby_ranges.contains(&state.range_of(location.hash)))
     };
-    let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
-    Some((orphans, locks))
+    Some((rows.iter().filter(is_orphan).collect(), locks))
 }
