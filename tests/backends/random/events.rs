@@ -338,6 +338,7 @@ impl Run {
         let disk = self.nodes.start_on_test_disk(node, if self.random.random_bool(0.7) { "cache" } else { "journal" });
         self.nodes.settle().await;
         self.nodes.note(&format!("the disk of node {node} is sick"));
+        let sick_since = self.nodes.start.elapsed();
         set_sick(&disk, true);
         self.insist("a write beside a sick disk", async |tenant| {
             tenant.book.has_quota || tenant.set_batch(&KEYS[..4], None).await
@@ -345,7 +346,10 @@ impl Run {
         .await;
         self.round(4).await;
         if self.random.random() {
-            self.kill(&self.nodes.members.clone());
+            // For the writes that were acknowledged from memory, the crash began with the disk's sickness.
+            let all = self.nodes.members.clone();
+            self.record_outage(&all, Outage::Crash(sick_since));
+            self.nodes.kill(&all);
         }
         self.nodes.note("the disk works again");
         set_sick(&disk, false);
