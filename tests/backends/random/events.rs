@@ -15,7 +15,7 @@ use rand::{
 use ringhold_harness::{
     disk::Disk,
     oracle::items::{Outage, Strategy},
-    wait,
+    status, wait,
 };
 use serde_json::json;
 
@@ -29,6 +29,8 @@ use super::{
 const RESET_AFTER_S: u64 = 6;
 /// The error of a wrong clock, which is more than some of the long TTLs and less than others.
 const CLOCK_ERROR_S: i64 = 7_200;
+/// A fill of the few items of a range that takes longer than this is stuck.
+const STUCK_FILL_MS: u64 = 10_000;
 /// The pause between a tenant's requests during a planned change, which keeps the load light.
 const PACE: Duration = Duration::from_millis(200);
 
@@ -282,7 +284,7 @@ impl Run {
         self.stop_all().await;
         self.nodes.keys = newest..=newest;
         self.nodes.start_all_but(&[]);
-        if self.is_start_refused().await {
+        if self.needs_old_keys().await {
             for node in &all {
                 // Dropping a process kills it, unless it has exited.
                 self.nodes.fleet.members[*node].process = None;
@@ -314,7 +316,8 @@ impl Run {
         .await;
     }
 
-    async fn is_start_refused(&mut self) -> bool {
+    /// Waits for the cluster to settle. Returns true if a node refuses to start instead, or a fill cannot read its rows.
+    async fn needs_old_keys(&mut self) -> bool {
         let begin = Instant::now();
         while self.nodes.settled().await.is_none() {
             if let Some(node) = self.nodes.members.clone().into_iter().find(|node| self.nodes.has_exited(*node)) {
@@ -324,6 +327,12 @@ impl Run {
                     log.lines().rev().take(20).any(|line| line.contains("missing encryption key")),
                     "node {node} names no key"
                 );
+                return true;
+            }
+            let cluster = status::cluster(&self.nodes.fleet.api()).await.unwrap_or_default();
+            let mut fills = cluster["transfers"]["running"].as_array().into_iter().flatten();
+            if fills.any(|fill| fill["elapsed_ms"].as_u64() > Some(STUCK_FILL_MS)) {
+                self.nodes.note("a fill waits for the missing key");
                 return true;
             }
             assert!(begin.elapsed() < wait::TIMEOUT, "the nodes neither serve nor exit");
