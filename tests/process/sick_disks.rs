@@ -174,3 +174,28 @@ async fn a_corrupt_store_fails_no_read_and_is_refilled_after_its_files_are_remov
     assert_eq!(fleet.terminate(0).code(), Some(0));
     assert_eq!(stored(&api, "database").await, ITEMS);
 }
+
+#[tokio::test]
+async fn a_write_to_memory_waits_for_the_row_that_a_failed_one_has_left_on_a_replica() {
+    let (mut fleet, disks) = start(0).await;
+    fleet.start_router_with(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "2000")]).await;
+    let api = fleet.api();
+    // This keeps the sick node in its ranges.
+    api.patch("/api/cluster/settings", &json!({"min_in_sync": 2})).await.ok();
+    let acknowledged = async |strategy: &str| {
+        let set = async |n| {
+            let item = json!({"key": format!("k{n}"), "value": n, "strategy": strategy});
+            api.post("/api/cache/set", &item).await.status == 200
+        };
+        futures_util::future::join_all((0..ITEMS).map(set)).await
+    };
+    assert_eq!(acknowledged("write_through").await, [true; ITEMS]);
+
+    disks[2].set_stalled(true);
+    let first = acknowledged("lru").await;
+    assert!(first.contains(&false) && first.contains(&true), "{first:?}");
+    assert_eq!(acknowledged("lru").await, first);
+
+    disks[2].set_stalled(false);
+    wait::until("acknowledged writes", async || (acknowledged("lru").await == [true; ITEMS]).then_some(())).await;
+}

@@ -12,7 +12,7 @@ use ringhold_model::config::Backend;
 use super::{
     Stores,
     keys::KeyLocks,
-    local::{LeftoverRows, Progress, SettleCalls},
+    local::{LeftoverRows, Progress, SettleCalls, Unconfirmed},
     unsynced::Unsynced,
 };
 use crate::{base::Base, execution::Executor};
@@ -25,6 +25,7 @@ pub(crate) struct Tiering {
     pub(crate) stores: Stores,
     /// The calls that ask replicas to sync their disks.
     pub(super) settle_calls: SettleCalls,
+    pub(super) unconfirmed: Unconfirmed,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// The ranges whose leftover rows this node keeps as a standby (rule C10).
@@ -62,6 +63,7 @@ impl Tiering {
             standby_ranges: Mutex::default(),
             progress: Default::default(),
             settle_calls,
+            unconfirmed: Unconfirmed::default(),
             leftovers,
             renewed_changes,
             request_locks,

@@ -12,8 +12,8 @@
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `ledger` → `progress` → `leftover_rows` → `startup` →
-//! `sweep` → `token` → `watchdog`.
+//! Reading order: `write` → `key` → `heal`, `interrupted` → `fill` → `repair` → `replicas` → `unconfirmed` → `ledger` → `progress` →
+//! `leftover_rows` → `startup` → `sweep` → `token` → `watchdog`.
 
 mod checkpoint;
 mod fill;
@@ -28,6 +28,7 @@ mod replicas;
 mod startup;
 mod sweep;
 mod token;
+mod unconfirmed;
 mod watchdog;
 mod write;
 
@@ -39,6 +40,7 @@ pub(crate) use self::{
     leftover_rows::LeftoverRows,
     progress::Progress,
     replicas::{SettleCalls, ready, serve, settled},
+    unconfirmed::{Removal, Unconfirmed},
     write::{row_of, write},
 };
 use super::Tiering;
@@ -51,6 +53,7 @@ pub(super) async fn run(tiering: &Tiering) {
             write::run(tiering),
             fill::run(tiering),
             repair::run(tiering),
+            unconfirmed::run(tiering),
             watchdog::run(tiering),
             futures_util::future::join_all(checkpoints)
         );

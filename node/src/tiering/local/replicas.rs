@@ -94,16 +94,27 @@ impl Tiering {
     /// A backend or a replica's disk did not confirm before the deadline.
     pub(crate) async fn settle_removal(
         &self,
-        (namespace, backend): (NamespaceId, Backend),
+        space @ (namespace, backend): (NamespaceId, Backend),
         ranges: impl Iterator<Item = RangeId>,
         deadline: Deadline,
     ) -> Result<(), Fault> {
         if !self.engine().is_some_and(|engine| engine.has_had_local_rows(namespace, backend)) {
             return removals::settled_in(self, namespace, backend, deadline).await;
         }
+        let removal = self.unconfirmed.begin(space, None);
+        self.settle_space(space, ranges.collect(), deadline).await.map(|()| removal.confirm())
+    }
+
+    /// Waits until the disks of all members of `ranges` are up to date with a space.
+    pub(super) async fn settle_space(
+        &self,
+        (namespace, backend): (NamespaceId, Backend),
+        ranges: BTreeSet<RangeId>,
+        deadline: Deadline,
+    ) -> Result<(), Fault> {
         let request = SettleRequest { backend, locations: vec![(namespace, 0)], all: true, removals: true };
         let (here, there) =
-            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges.collect(), deadline));
+            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges, deadline));
         here.and(there)
     }
 

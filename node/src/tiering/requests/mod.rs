@@ -44,7 +44,7 @@ use self::write_path::WritePath;
 use super::Tiering;
 use crate::{
     execution::{Terms, slices},
-    tiering::Store,
+    tiering::{Store, local::Removal},
 };
 
 /// The context of a point request that is being served.
@@ -163,7 +163,7 @@ impl Serving<'_> {
         let mut blocked: HashMap<u64, Fault> = HashMap::new();
         // The indexes of writes that must be durable before the response. They are synced together at the end of the
         // request.
-        let (mut late, mut any_leaves_row) = (Vec::new(), false);
+        let (mut late, mut any_leaves_row, mut removals) = (Vec::new(), false, Vec::new());
         let mut rest = &self.request.ops[..];
         let mut superseded = self.engine.superseded(self.request);
         while let Some(first) = rest.first() {
@@ -184,6 +184,11 @@ impl Serving<'_> {
             let (part, after) = rest.split_at(count);
             let is_write = matches!(Class::of(&first.action), Class::Write | Class::Change);
             let mut leaves_row = is_write && part.iter().any(|op| self.leaves_local_row(op, write_path));
+            if leaves_row {
+                removals.extend(self.begin_removals(part));
+            } else {
+                leaves_row = is_write && !write_path.is_behind() && part.iter().any(|op| self.follows_removal(op));
+            }
             let mut done = match (Class::of(&first.action), write_path) {
                 _ if blocked.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&blocked[&first.hash]))],
                 (Class::Program, _) => self.execute_in_turn(part).await,
@@ -222,14 +227,20 @@ impl Serving<'_> {
                 outcomes[at] = Outcome::Failed(Fault::NotCommitted);
             }
         }
-        if !late.is_empty() {
-            let ops: Vec<PointOp<'_>> = late.iter().map(|at| self.request.ops[*at].clone()).collect();
-            let mut done: Vec<Outcome> =
-                late.iter().map(|at| std::mem::replace(&mut outcomes[*at], Outcome::Miss)).collect();
-            self.wait_until_durable(&ops, &mut done, any_leaves_row).await;
-            late.into_iter().zip(done).for_each(|(at, outcome)| outcomes[at] = outcome);
+        self.finish_late(late, &mut outcomes, any_leaves_row).await;
+        if !outcomes.iter().any(|outcome| matches!(outcome, Outcome::Failed(Fault::Unknown))) {
+            removals.into_iter().for_each(Removal::confirm);
         }
         outcomes
+    }
+
+    /// Waits until the writes at the indexes `late` are durable.
+    async fn finish_late(&self, late: Vec<usize>, outcomes: &mut [Outcome], leaves_row: bool) {
+        let ops: Vec<PointOp<'_>> = late.iter().map(|at| self.request.ops[*at].clone()).collect();
+        let mut done: Vec<Outcome> =
+            late.iter().map(|at| std::mem::replace(&mut outcomes[*at], Outcome::Miss)).collect();
+        self.wait_until_durable(&ops, &mut done, leaves_row).await;
+        late.into_iter().zip(done).for_each(|(at, outcome)| outcomes[at] = outcome);
     }
 
     /// Acquires the write locks of the keys. Fails with `Overloaded` at the deadline, for example if another request

@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 
 use super::Serving;
-use crate::tiering::{fault_of, index_rebuild};
+use crate::tiering::{fault_of, index_rebuild, local::Removal};
 
 /// Maximum time to wait for the nodes of a new cluster to report their feature level.
 const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -156,6 +156,18 @@ impl Serving<'_> {
         };
         // A retry finds the record that its first attempt has stored, and not the one that it has replaced.
         is_left || self.request.retry || self.has_dropped_local_row(op)
+    }
+
+    /// Registers writes that leave rows on the replicas' disks.
+    pub(super) fn begin_removals(&self, ops: &[PointOp<'_>]) -> Vec<Removal<'_>> {
+        let (space, state) = ((self.request.namespace, self.request.backend), self.tiering.base.control.state());
+        ops.iter().map(|op| self.tiering.unconfirmed.begin(space, Some(state.range_of(op.hash)))).collect()
+    }
+
+    /// Returns whether an unconfirmed removal may have left a row of this key on a replica's disk.
+    pub(super) fn follows_removal(&self, op: &PointOp<'_>) -> bool {
+        let space = (self.request.namespace, self.request.backend);
+        self.tiering.unconfirmed.covers(space, || self.tiering.base.control.state().range_of(op.hash))
     }
 
     /// Returns whether this node's disk has a row of this key that is waiting to be deleted.
