@@ -35,6 +35,8 @@ const STALLED_AFTER: Duration = Duration::from_millis(500);
 /// The maximum age of the holds at which an attempt that has stopped renewing them may start another round trip. The
 /// rest of their lifetime is left for the commit.
 const UNRENEWED_MAX: Duration = Duration::from_millis(HOLD_MS / 2);
+/// How long an attempt may hold some of its first keys without having all of them. Renewals do not extend it.
+const ACQUIRING_MAX: Duration = Duration::from_millis(HOLD_MS);
 /// The timeout of a release. If the release is lost, the hold expires.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
@@ -48,6 +50,8 @@ pub(super) struct Holds {
     acquired: usize,
     /// The time at which the oldest hold was granted or renewed.
     renewed_at: Instant,
+    /// The time at which the oldest hold was granted.
+    granted_at: Instant,
     has_stalled: bool,
 }
 
@@ -65,7 +69,15 @@ pub(super) struct Held {
 
 impl Holds {
     pub(super) fn new() -> Self {
-        Self { id: rand::random(), keys: BTreeMap::new(), acquired: 0, renewed_at: Instant::now(), has_stalled: false }
+        let now = Instant::now();
+        Self {
+            id: rand::random(),
+            keys: BTreeMap::new(),
+            acquired: 0,
+            renewed_at: now,
+            granted_at: now,
+            has_stalled: false,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -140,6 +152,7 @@ impl Transaction<'_> {
             let (was_empty, mut refused) = (self.holds.is_empty(), BTreeSet::new());
             if was_empty {
                 (self.holds.renewed_at, self.holds.has_stalled) = (Instant::now(), false);
+                self.holds.granted_at = self.holds.renewed_at;
             }
             self.note_requested(keys);
             let results = match was_empty && when_held != WhenHeld::Fail {
@@ -227,13 +240,17 @@ impl Transaction<'_> {
         let sent_at = Instant::now();
         let outcomes = self.send(ops, WhenHeld::WaitAtOnce, self.terms.deadline).await;
         self.holds.renewed_at = sent_at + sent_at.elapsed().saturating_sub(RENEWED_AFTER);
+        self.holds.granted_at = Instant::now();
         self.note_outcomes(ops, &outcomes);
         checked(ops, outcomes)
     }
 
     /// Sends steps whose responses must arrive before the holds expire.
     pub(super) async fn round_trip(&mut self, ops: &[Op<'_>], when_held: WhenHeld) -> Result<Vec<OwnedOutcome>, Abort> {
-        let deadline = Deadline::since(self.holds.renewed_at, RELIED_ON).earlier(self.terms.deadline);
+        let mut deadline = Deadline::since(self.holds.renewed_at, RELIED_ON).earlier(self.terms.deadline);
+        if self.holds.acquired == 0 && self.extra_round_trips.0 == 0 && !self.is_dry_run() {
+            deadline = deadline.earlier(Deadline::since(self.holds.granted_at, ACQUIRING_MAX));
+        }
         let sent_at = Instant::now();
         let outcomes = self.send(ops, when_held, deadline).await;
         self.holds.has_stalled |= sent_at.elapsed() >= STALLED_AFTER;
