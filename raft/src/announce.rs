@@ -39,7 +39,10 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
                     continue;
                 }
                 if warned.insert(address.clone()) {
-                    tracing::warn!(address, "a peer belongs to another cluster, and is ignored");
+                    tracing::warn!(
+                        address,
+                        "a peer belongs to another cluster, and is ignored; check RINGHOLD_SEEDS, RINGHOLD_JOIN and that peer's data folder"
+                    );
                 }
                 foreign.extend(configured_addresses(&shared).contains(&address).then_some(address));
             }

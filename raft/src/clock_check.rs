@@ -45,7 +45,7 @@ pub(crate) async fn allows_start(shared: &Shared, wait_ends: &mut Option<Deadlin
     let deadline = *wait_ends.get_or_insert_with(|| Deadline::after(START_WAIT_MAX.min(reset_after / 2)));
     let verdict = update(shared).await;
     if verdict == Verdict::Unknown && is_first && shared.me().boot > 1 {
-        tracing::warn!("this node trusts its own clock, because too few of the others are up and can tell their time");
+        tracing::warn!("this node trusts its own clock, because too few other nodes are up to compare it with");
     }
     verdict != Verdict::Tie { is_final: false } || deadline.has_passed()
 }
@@ -95,7 +95,7 @@ async fn update(shared: &Shared) -> Verdict {
         (before, Some(warning)) if before.as_ref().is_none_or(|before| (before == TIE) != (warning == TIE)) => {
             tracing::warn!("{warning}")
         }
-        (Some(_), None) => tracing::info!("this node's clock no longer differs from the others"),
+        (Some(_), None) => tracing::info!("this node's clock no longer differs from the other nodes' clocks"),
         _ => {}
     }
     verdict

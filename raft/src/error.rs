@@ -48,7 +48,7 @@ pub enum RunError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The control thread or its runtime cannot be created.
-    #[error("cannot run the control thread: {0}")]
+    #[error("cannot run the control thread, which runs Raft: {0}")]
     Thread(io::Error),
     /// The control thread panicked.
     #[error("the control thread panicked")]

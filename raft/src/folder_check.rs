@@ -104,7 +104,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, node: NodeId, timeout: Duration) -
     }
     if shared.is_sole_voter() && hears_of_other_leader(shared).await {
         tracing::warn!(
-            "the other nodes follow another leader, so this data folder may be an outdated copy; the start waits"
+            "the other nodes follow another leader, so this data folder may be an outdated copy; startup waits. If it is one, restart with the current folder or an empty one"
         );
         return Err(ProposeError::NoLeader);
     }

@@ -228,13 +228,13 @@ impl Lifecycle {
             Ok((_, Err(rejection))) => {
                 let obstacle = Some(rejection.to_string());
                 if std::mem::replace(&mut *self.shared.diagnosis.obstacle.lock(), obstacle.clone()) != obstacle {
-                    tracing::warn!(%rejection, "the cluster does not register this node yet");
+                    tracing::warn!(%rejection, "the cluster rejects this node's request to join; retrying");
                 }
                 Ok(())
             }
             other => {
                 *self.shared.diagnosis.obstacle.lock() = None;
-                tracing::warn!(answer = ?other, "the cluster did not register this node; trying again");
+                tracing::warn!(answer = ?other, "this node's request to join the cluster failed; retrying");
                 Ok(())
             }
         }
@@ -261,7 +261,7 @@ impl Lifecycle {
             }
             ConsentDecision::Member(cluster) => return Ok(Ok(ConsentReply::Member { cluster })),
             ConsentDecision::OtherSeeds(seeds) => {
-                tracing::error!(own = ?seeds, theirs = ?request.seeds, "a seed was started with another list of seeds");
+                tracing::error!(own = ?seeds, theirs = ?request.seeds, "a seed was started with another list of seeds; RINGHOLD_SEEDS must be the same on all seeds");
                 return Ok(Ok(ConsentReply::OtherSeeds { seeds }));
             }
             ConsentDecision::GivenUp => return Ok(Err(Fault::WrongPeer)),
@@ -354,14 +354,25 @@ impl Lifecycle {
         *times = if last.as_ref() == Some(&wait) { *times + 1 } else { 0 };
         if times.is_multiple_of(LOG_WAIT_EVERY) {
             match &wait {
-                Wait::Founding => tracing::info!("waiting for the cluster that this node helps to form"),
-                Wait::Members(at) => tracing::warn!(?at, "no member of a formed cluster answers yet"),
+                Wait::Founding => {
+                    tracing::info!("waiting for the seeds, of which this node is one, to finish forming the cluster")
+                }
+                Wait::Members(at) => tracing::warn!(
+                    ?at,
+                    "no member of a formed cluster answers yet at these addresses; start that cluster, or correct RINGHOLD_JOIN"
+                ),
                 Wait::Seeds(silent) => {
-                    tracing::warn!(?silent, "waiting for seeds: a cluster is formed only when all agree");
+                    tracing::warn!(
+                        ?silent,
+                        "waiting for seeds that do not respond: a cluster is formed only when all nodes in RINGHOLD_SEEDS are running"
+                    );
                 }
                 Wait::Proposer(seed) => tracing::info!(%seed, "waiting for the seed that forms the cluster"),
                 Wait::Split(clusters) => {
-                    tracing::error!(?clusters, "the seeds belong to several clusters; give the seeds of one of them");
+                    tracing::error!(
+                        ?clusters,
+                        "the seeds belong to several clusters; list the nodes of only one in RINGHOLD_SEEDS and RINGHOLD_JOIN"
+                    );
                 }
             }
         }
@@ -393,7 +404,7 @@ async fn collect_consents(shared: &Arc<Shared>, request: &ConsentRequest, me: &s
             }
             Ok(ConsentReply::OtherSeeds { seeds }) => {
                 let own = &request.seeds;
-                tracing::error!(%seed, theirs = ?seeds, ?own, "a seed was started with another list of seeds");
+                tracing::error!(%seed, theirs = ?seeds, ?own, "a seed was started with another list of seeds; RINGHOLD_SEEDS must be the same on all seeds");
                 obstacle = Some(diagnosis::describe_mismatch(&seed, &seeds, own));
             }
             Err(error) => tracing::warn!(%seed, %error, "a seed has not yet agreed to form the cluster"),

@@ -61,11 +61,11 @@ struct Link {
 /// The reasons why the leader treats a running peer as unreachable.
 #[derive(Debug, thiserror::Error)]
 enum Unfit {
-    #[error("the node's log lacks entries that it has acknowledged")]
+    #[error("the peer's Raft log lacks entries that it has acknowledged; its data folder may be an outdated copy")]
     LogRewound,
-    #[error("the node's release is below the cluster's feature level")]
+    #[error("the peer's release is below the cluster's feature level")]
     OldRelease,
-    #[error("the node follows a leader that this outdated data folder does not know")]
+    #[error("the peer follows a leader that this node's outdated data folder does not know")]
     OwnFolderOutdated,
 }
 

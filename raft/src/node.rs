@@ -156,7 +156,7 @@ impl Node {
                 Some(served) = serving.join_next() => if !cancel.is_cancelled() {
                     cancel.cancel();
                     let why = served.map_or_else(|error| error.to_string(), |served| format!("{served:?}"));
-                    tracing::error!(why, "the internal port is no longer served");
+                    tracing::error!(why, "the listener on the internal port failed, so this node stops");
                 },
             }
         };

@@ -76,7 +76,10 @@ impl Shared {
         if level >= self.view.state().level {
             refused.remove(address);
         } else if refused.insert(address.to_owned(), Sighting { level, until_ms: now_ms() + REMEMBERED_MS }).is_none() {
-            tracing::warn!(address, "a node is refused, because its release is below the cluster's feature level");
+            tracing::warn!(
+                address,
+                "a node is refused, because its release is below the cluster's feature level; upgrade that node"
+            );
         }
     }
 

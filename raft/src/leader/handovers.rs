@@ -146,7 +146,7 @@ async fn prepare(primary: NodeId, caller: Option<Caller>, request: PrepareHandov
     // so its transactions have lost their isolation anyway.
     while let Some(PrepareHandoverReply { is_ready: false }) = ask().await {
         if closed_at.get_or_insert_with(Instant::now).elapsed() >= HOLDS_WAIT_MAX {
-            tracing::warn!(node.id = %primary, "ranges are handed over although transactions may still hold keys in them");
+            tracing::warn!(node.id = %primary, "timed out waiting for transactions on the named node; its ranges are handed over although transactions may still hold keys in them");
             break;
         }
         sleep(POLL_PAUSE).await;

@@ -143,7 +143,7 @@ async fn apply_step(shared: &Shared, raft: &Raft, state: &ClusterState, metrics:
             bounded("change the voters", raft.change_membership(voters, true)).await;
         }
         Step::Forget(gone) => {
-            tracing::info!(?gone, "nodes that are gone leave the membership");
+            tracing::info!(?gone, "removed nodes leave the membership of the Raft group");
             let gone = ChangeMembers::RemoveNodes(gone.iter().map(|id| id.0).collect());
             bounded("remove nodes", raft.change_membership(gone, false)).await;
         }

@@ -127,7 +127,7 @@ impl WorkState {
                 true
             }
             Ok((index, reply)) => {
-                tracing::info!(index, ?reply, "the leader: {name}");
+                tracing::info!(index, ?reply, "the leader's command was applied: {name}");
                 true
             }
             Err(ProposeError::Rejected(Rejection::OldPlan)) => false,
@@ -152,7 +152,10 @@ impl WorkState {
 /// Wraps the removal of a node, so that operators find it beside their own.
 fn for_the_audit_log(command: Command) -> Command {
     let Command::RemoveReplaced { node, .. } = command else { return command };
-    tracing::warn!(node.id = node.0, "a node that was replaced has been down for remove_after_s, and is removed");
+    tracing::warn!(
+        node.id = node.0,
+        "removing a node from the cluster, because it was replaced and has been down for remove_after_s"
+    );
     let at_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
     command.audited(Caller { who: "leader".to_owned(), request_id: String::new(), at_ms })
 }
@@ -163,19 +166,19 @@ pub(super) fn digest(command: &Command) -> u64 {
 
 pub(super) fn name(command: &Command) -> &'static str {
     match command {
-        Command::SetPlan { .. } => "a new plan of the ranges",
-        Command::NodeDown { .. } => "a node without a lease leaves its ranges",
-        Command::AddPending { .. } => "new replicas are filled",
-        Command::CancelPending { .. } => "surplus replicas are dropped",
-        Command::Handover { .. } => "other primaries",
+        Command::SetPlan { .. } => "a new plan of the ranges' placement on nodes is stored",
+        Command::NodeDown { .. } => "a node is marked as down, because its lease has expired",
+        Command::AddPending { .. } => "new replicas are added, to be filled from their primaries",
+        Command::CancelPending { .. } => "unfinished replicas are cancelled",
+        Command::Handover { .. } => "ranges are handed over to new primaries",
         Command::Exclude { .. } => "ranges continue without a replica that is down",
         Command::Reset { .. } => "ranges that lost all replicas are reset to empty",
         Command::RaiseLevel { .. } => "the feature level is raised",
         Command::EndSilence { .. } => "replicas answer reads again after an abandoned clear",
-        Command::CountMaintenance { .. } => "the time of maintenance mode is counted down",
+        Command::CountMaintenance { .. } => "the remaining time of maintenance mode is updated",
         Command::RemoveReplaced { .. } => "a replaced node is removed",
         Command::ForgetLoss { .. } => "the warning about lost ranges ends",
-        _ => "something else",
+        _ => "the cluster state is changed",
     }
 }
 

@@ -133,7 +133,10 @@ impl LeaseBook {
     pub fn look(&mut self, now_ms: u64, log_applied: u64, state: &ClusterState) {
         let gap_ms = now_ms.saturating_sub(self.updated_ms);
         if gap_ms > GAP_MAX_MS.min(self.lease_ms / 2) && !FailPoint::IgnoreStandstill.is_set() {
-            tracing::warn!(gap_ms, "the leader was paused; it does not treat any lease as expired because of that");
+            tracing::warn!(
+                gap_ms,
+                "the leader was paused, so it restarts its lease timers instead of marking nodes as down; check this machine for CPU starvation or swapping"
+            );
             self.restart_timers(now_ms);
         }
         if self.is_in_maintenance && state.maintenance.is_none() {

@@ -163,9 +163,11 @@ impl LeaseClient {
     fn log_change(&mut self) {
         let is_held = self.holder.holds(now_ms());
         match (self.was_held, is_held) {
-            (false, true) => tracing::info!("this node holds a lease"),
+            (false, true) => tracing::info!("this node holds a lease from the leader, so it may serve requests"),
             (true, false) if !self.is_released() => {
-                tracing::warn!("this node's lease ended: it serves nothing until it gets one again")
+                tracing::warn!(
+                    "this node's lease ended: it serves nothing until the leader grants a new one; if this lasts, check the network and that a majority of the voters is up"
+                )
             }
             _ => {}
         }

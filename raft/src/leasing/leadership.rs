@@ -71,7 +71,7 @@ pub(crate) fn refresh(shared: &Shared) -> Option<LeadershipId> {
     let mut leadership = shared.leasing.leadership.lock();
     let (Some(lead), Some(metrics)) = (lead, metrics) else {
         if leadership.take().is_some() {
-            tracing::info!("this node does not lead any more");
+            tracing::info!("this node is no longer the Raft leader");
         }
         return None;
     };
@@ -130,7 +130,7 @@ fn open(shared: &Shared, lead: LeadershipId, metrics: &RaftMetrics<u64, Peer>) -
         now_ms: now,
         lost: shared.lost_leader(),
     };
-    tracing::info!(term = lead.term, log.end = beginning.log_end, "this node leads");
+    tracing::info!(term = lead.term, log.end = beginning.log_end, "this node is now the Raft leader");
     let lease_ms = shared.settings.timings.lease.as_millis() as u64;
     let mut book = LeaseBook::open(lease_ms, beginning);
     book.heard(me, now, shared.leasing.leader_silence_ms(lead.term));

@@ -47,7 +47,7 @@ type AppendResult = Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>>;
 /// The error for appends and heartbeats after this leader has stepped down. It sends none, so that the others elect a
 /// successor.
 #[derive(Debug, thiserror::Error)]
-#[error("this node leads no more")]
+#[error("this node is no longer the Raft leader")]
 struct Resigned;
 
 /// The Raft client for one peer. openraft creates one for each leadership's replication, and others for single calls.

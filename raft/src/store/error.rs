@@ -17,7 +17,7 @@ pub enum StoreError {
         source: io::Error,
     },
     /// The storage engine reported an error.
-    #[error("the log store failed to {action}: {message}")]
+    #[error("the Raft log store failed to {action}: {message}")]
     Engine {
         /// The operation that failed.
         action: &'static str,
@@ -39,7 +39,7 @@ pub enum StoreError {
         max: usize,
     },
     /// An earlier failure made the store unusable.
-    #[error("the log store failed earlier and is closed: {0}")]
+    #[error("the Raft log store failed earlier and is closed: {0}")]
     Poisoned(String),
 }
 

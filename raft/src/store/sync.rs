@@ -129,7 +129,7 @@ fn run(
         let (writes, waiting): (Vec<Write>, Vec<_>) = std::iter::once(first).chain(jobs.try_iter()).unzip();
         reserve.inspect(|reserve| reserve.make_room(writes.iter().map(Write::bytes).sum()));
         if let Err(error) = commit(disk, writes, durability) {
-            tracing::error!(%error, "the raft log cannot be made durable; the process must end");
+            tracing::error!(%error, "cannot write or sync the Raft log, so this node stops; check the disk of its data folder");
             on_fatal(&StoreError::Poisoned(error.to_string()));
             durability.fail(&error);
             return;
@@ -150,7 +150,10 @@ fn commit(disk: &dyn LogDisk, writes: Vec<Write>, durability: &Durability) -> Re
     let duration = durability.end_sync(appends);
     if duration >= SLOW {
         let duration_ms = duration.as_millis();
-        tracing::warn!(duration_ms, "the disk took long to sync the Raft log; changes to the cluster are slow");
+        tracing::warn!(
+            duration_ms,
+            "the disk took long to sync the Raft log; changes to the cluster are slow. If this recurs, move the data folder to a faster disk"
+        );
     }
     Ok(())
 }
