@@ -110,7 +110,7 @@ impl Shared {
                 Ok(Err(error)) if is_denied(&error) => {
                     tracing::warn!(
                         error = text(error),
-                        "a statement cannot be cancelled; let the user of DATABASE_URL list and end its own sessions"
+                        "an abandoned SQL statement cannot be cancelled; let the user of DATABASE_URL list and end its own sessions"
                     );
                     sleep(DENIED_WAIT).await;
                     self.abandoned.lock().retain(|(other, _)| !selectors.iter().any(|own| Arc::ptr_eq(own, other)));
