@@ -205,7 +205,7 @@ async fn metrics_text(State(node): State<Arc<Node>>) -> Response {
     match metrics::render(&node, metrics::lease_holders(&node.base).await.as_ref()) {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(error) => {
-            tracing::warn!(%error, "could not write the metrics");
+            tracing::warn!(%error, "cannot render the response to /metrics");
             StatusCode::INTERNAL_SERVER_ERROR.into_response()
         }
     }

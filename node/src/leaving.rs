@@ -188,7 +188,7 @@ impl Handover<'_> {
                 return Err(Obstacle::NoNode);
             }
             if burden != before && burden != Burden::NONE {
-                tracing::info!("before this node stops: {burden}");
+                tracing::info!("remaining before this node stops: {burden}");
             }
             // Time spent waiting for another stopping node to hand over its ranges does not count as a stall. The wait
             // is bounded, because that node exits if its own handover stalls.
@@ -247,7 +247,10 @@ impl Handover<'_> {
     async fn propose_retirement(&self, is_selected: impl Fn(NodeId) -> bool) {
         let changes = self.node.engine().map(|engine| engine.retire_copies_of(is_selected)).unwrap_or_default();
         if !changes.is_empty() && proposals::remove(&self.node.base, &changes).await {
-            tracing::info!(copies = changes.len(), "retired this node's replicas");
+            tracing::info!(
+                copies = changes.len(),
+                "gave up this node's replicas before it stops; their ranges continue on other nodes"
+            );
         }
     }
 

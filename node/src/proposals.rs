@@ -98,7 +98,7 @@ async fn propose(base: &Base, command: Command) -> bool {
             Err(ProposeError::NoLeader | ProposeError::Overloaded) => {}
             Err(ProposeError::ShuttingDown) => return false,
             Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
-                tracing::error!(%error, "a change of replicas was refused; this is a bug");
+                tracing::error!(%error, "the cluster refused this node's change to the replicas of its ranges; please report it as a bug");
                 tokio::time::sleep(PROPOSE_TIMEOUT).await;
                 return false;
             }

@@ -106,7 +106,7 @@ impl<'a> SelfDrain<'a> {
             let drain = Command::Drain { node: self.me, cancel: false };
             base.wait_until_applied(base.control.propose(drain, Deadline::after(PROPOSAL_MAX)).await?.0).await;
         }
-        tracing::info!("this node is drained before it stops");
+        tracing::info!("draining this node before it stops");
         let mut led_at = Instant::now();
         loop {
             // A peer that only waits for its lease, as it may after an election, does not end the drain.
@@ -149,7 +149,7 @@ impl<'a> SelfDrain<'a> {
         if self.is_own
             && let Err(error) = self.node.base.control.propose(cancel, Deadline::after(PROPOSAL_MAX)).await
         {
-            tracing::warn!(%error, "this node's drain goes on; if it returns, run `ringhold cluster drain {} --cancel`", self.me);
+            tracing::warn!(%error, "cannot cancel this node's drain; if the node returns, run `ringhold cluster drain {} --cancel`", self.me);
         }
         self.peers.close().await;
     }

@@ -79,7 +79,7 @@ impl Folder {
     pub(crate) fn save(&self, persistence: &Persistence) -> Result<(), String> {
         let began = Instant::now();
         let create = || {
-            tracing::info!(file = %self.partial.display(), "saving the ranges");
+            tracing::info!(file = %self.partial.display(), "saving the ranges to disk for the next start");
             self.reserve_room();
             let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&self.partial)?;
             Ok(BufWriter::new(file))
@@ -101,7 +101,7 @@ impl Folder {
         };
         let saved = super::save(persistence, create).and_then(|saved| saved.map_or(Ok(()), publish));
         if let (Err(error), true) = (&saved, persistence.has_handed_over()) {
-            tracing::warn!(%error, "the retained items cannot be saved; nothing is lost, but the next start needs a full fill");
+            tracing::warn!(%error, "cannot save this node's copy of the items that it handed over; nothing is lost, but the next start copies them all from other nodes");
             self.delete();
             return Ok(());
         }
@@ -189,7 +189,7 @@ impl Folder {
         let loaded =
             file.and_then(|file| super::load(persistence, BufReader::new(Stoppable { file, is_stopped }), new_engine));
         if let (Err(error), true) = (&loaded, *path == self.retained) {
-            tracing::warn!(%error, "the retained items cannot be loaded; nothing is lost, but the node needs a full fill");
+            tracing::warn!(%error, "cannot load this node's copy of the items that it handed over; nothing is lost, but it copies them all from other nodes");
             return Ok(());
         }
         let Totals { ranges, items } = loaded.map_err(|error| {

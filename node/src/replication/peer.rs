@@ -317,7 +317,10 @@ impl Peer {
         self.broken_off += u32::from(self.advanced_at > sent_at.max(self.responded_at));
         if is_fill {
             if matches!(error, CallError::TimedOut) {
-                tracing::warn!(node.id = self.id.0, "a chunk of a fill has timed out, and is sent again");
+                tracing::warn!(
+                    node.id = self.id.0,
+                    "timed out sending a batch of items to a new replica on the named node; retrying"
+                );
             }
             // A late chunk is no sign of a partition. The peer has been failing only since another request began to wait.
             let waiting = self.requests.iter().find(|sent| sent.fill_work.is_none());

@@ -34,13 +34,17 @@ impl Reach {
 
     pub(super) fn mark_unreachable(&self, node: NodeId) {
         if self.change(|lost| lost.insert(node)) {
-            tracing::warn!(node.id = node.0, "the node was not reached for {} s", UNREACHABLE_AFTER.as_secs());
+            tracing::warn!(
+                node.id = node.0,
+                "the named node was not reached for {} s by replication from this node; check that it is running, and the network between them",
+                UNREACHABLE_AFTER.as_secs()
+            );
         }
     }
 
     pub(super) fn mark_reachable(&self, node: NodeId) {
         if self.change(|lost| lost.remove(&node)) {
-            tracing::info!(node.id = node.0, "the node is reached again");
+            tracing::info!(node.id = node.0, "the named node no longer counts as unreachable for replication");
         }
     }
 

@@ -186,7 +186,7 @@ async fn write(
             Put::Refused(error) if error.is_outage() => failure = Some(error),
             Put::Refused(error) => {
                 if behind.dead_letters.add(record, &error, tiering.base.clock.now().wall_ms) {
-                    tracing::warn!(%backend, %error, "the backend rejects a write-behind item");
+                    tracing::warn!(%backend, %error, "the backend rejects a write-behind item; `ringhold write-behind letters` lists such items");
                 }
             }
         }
@@ -237,7 +237,7 @@ pub(crate) async fn drain(tiering: &Tiering) {
     if before > 0 {
         tracing::warn!(
             items = before,
-            "these write-behind items are not in their backends yet; replicas and journals hold them"
+            "this node stops before all write-behind items are in their backends; replicas and journals hold the rest"
         );
     }
 }

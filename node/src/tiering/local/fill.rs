@@ -75,7 +75,7 @@ async fn read_rows(
         let stamp = local_key(tiering, engine, row).stamp(stub.stamp);
         let body = match body {
             Err(Error::Unreadable(why)) if is_corrupt(&why) => {
-                tracing::warn!(%backend, "a fill has found a corrupt row on this node's disk, and discards it");
+                tracing::warn!(%backend, "discarding a corrupt row on this node's disk, found while copying it to another replica; check the disk");
                 let deleted = store.delete(&[(key.clone(), stamp)], Deadline::after(CALL_TIMEOUT)).await;
                 deleted.ok().filter(|deleted| deleted.contains(&true)).map(|_| None)
             }

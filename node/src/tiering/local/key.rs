@@ -120,7 +120,7 @@ impl LocalKey<'_> {
             {
                 self.adopt(item, &body).await?;
             } else if self.delete_if_version(version).await? {
-                tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed");
+                tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed; check those disks");
             }
         }
         Err(Fault::Busy)

@@ -224,14 +224,14 @@ impl Disks {
             store.set_ledger_error(why.clone());
             let Some(why) = why else { continue };
             if self.is_written {
-                tracing::error!(backend = %store.backend(), why, "this node's list of ranges cannot be written to its disk");
+                tracing::error!(backend = %store.backend(), why, "this node's list of ranges cannot be written to its disk, so a restart may discard stored items; check the disk and its free space");
             }
             is_written = false;
             // The new ledger could not be written, so delete the old one. After a restart, the old one would make rows
             // of an ended membership count as valid, whereas without a ledger no row does.
             let former = keys().map(|key| (key, stamp));
             if ledger.floors != self.floors && store.delete(&former, Deadline::after(CALL_TIMEOUT)).await.is_err() {
-                tracing::error!(backend = %store.backend(), "this node's outdated list of ranges cannot be removed from its disk either");
+                tracing::error!(backend = %store.backend(), "this node's outdated list of ranges cannot be removed from its disk either, so a restart of all nodes may bring back outdated items; check the disk");
             }
         }
         self.is_written = is_written;

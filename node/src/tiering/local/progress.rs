@@ -102,7 +102,7 @@ pub(super) async fn set_aside(store: &Store, (name, ranges): (&str, usize), rows
         },
     };
     tracing::error!(
-        "the store `{name}` has vanished or gone back in time, and {ranges} ranges have no other replica; {fate}"
+        "the store `{name}` on this node's disk is missing or has reverted to older data, and {ranges} ranges have no other replica; {fate}"
     );
     for rows in rows.chunks(ROWS_MAX) {
         // The sweep after the start deletes whatever is left.

@@ -37,7 +37,7 @@ pub(super) async fn run(tiering: &Tiering) {
                 if rows > 0 {
                     tracing::warn!(
                         rows,
-                        "this node's disk has lost or damaged rows, which are restored from memory and from other replicas"
+                        "this node's disk has lost or damaged rows, which are restored from memory and from other replicas; check the disk if this recurs"
                     );
                 }
             }

@@ -22,7 +22,7 @@ impl Tiering {
         }
         for name in leftovers.iter().filter_map(|disk| disk.outdated) {
             tracing::warn!(
-                "the store `{name}` on this node's disk has vanished or gone back in time, so the node relies on other replicas"
+                "the store `{name}` on this node's disk is missing or has reverted to older data, so the node relies on other replicas"
             );
             self.stores
                 .disks()

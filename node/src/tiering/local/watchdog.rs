@@ -60,7 +60,7 @@ async fn report_sickness(tiering: &Tiering) {
         let is_sick = tiering.stores.disks().any(is_stalled);
         match (std::mem::replace(&mut was_sick, is_sick), is_sick) {
             (false, true) => tracing::error!(
-                "this node's disk has taken no write for {} s; it hangs, fails or is full",
+                "this node's disk has taken no write for {} s; it hangs, fails or is full. Free space on it, or repair it",
                 SICK_AFTER.as_secs()
             ),
             (true, false) => tracing::info!("this node's disk takes writes again"),

@@ -155,7 +155,10 @@ async fn write_batch(
     // were removed during the write, and old rows that a rejected put failed to overwrite.
     orphaned_rows.append(&mut refused);
     if !orphaned_rows.is_empty() && store.remove(&orphaned_rows, deadline).await.is_err() {
-        tracing::warn!(?rows_of, "this node's disk fails both writes and removals");
+        tracing::warn!(
+            ?rows_of,
+            "cannot remove outdated rows from this node's disk, so a restart of all nodes may bring them back; check the disk"
+        );
     }
     let is_complete = refusal.is_none();
     store.set_refusal(refusal.map(|error| error.to_string()));
