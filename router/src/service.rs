@@ -41,7 +41,7 @@ pub enum BuildError {
         source: io::Error,
     },
     /// The TLS files cannot be used.
-    #[error("cannot speak TLS: {0}")]
+    #[error("cannot set up TLS: {0}")]
     Tls(#[from] TlsFault),
     /// No node address is configured.
     #[error("a router needs the internal address of at least one node (--nodes host:7400)")]

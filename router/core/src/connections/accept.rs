@@ -105,7 +105,9 @@ pub async fn serve<F: Front>(
     drop(listener);
     let all_are_over = async { while connections.join_next().await.is_some() {} };
     if tokio::time::timeout(options.grace, all_are_over).await.is_err() {
-        tracing::warn!("requests that were still running at the end of the grace period were aborted");
+        tracing::warn!(
+            "the router stops, and aborts the requests that were still running at the end of the grace period"
+        );
         connections.shutdown().await;
     }
 }
@@ -126,7 +128,7 @@ async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &Ca
         Err(error) => {
             // The process is out of file descriptors, or the peer has already gone. The pause prevents a busy loop in
             // the first case.
-            tracing::warn!(%error, "could not accept a connection");
+            tracing::warn!(%error, "cannot accept a client connection; if the error is about open files, raise that limit");
             tokio::time::sleep(Duration::from_millis(20)).await;
             None
         }

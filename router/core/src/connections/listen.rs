@@ -43,7 +43,7 @@ pub fn listen_beside(address: SocketAddr, count: usize) -> Vec<TcpListener> {
     match listen(other, count) {
         Ok((listeners, _)) => listeners,
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            tracing::warn!(%address, taken = %other, "another program uses this port on the other address of `localhost`, where clients may try it");
+            tracing::warn!(%address, taken = %other, "another program uses this port on the other address of `localhost` (IPv4 or IPv6), so clients may reach it instead; stop it or choose another port");
             Vec::new()
         }
         Err(error) => {

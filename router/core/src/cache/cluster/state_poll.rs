@@ -102,7 +102,7 @@ impl Poller {
                     if sources.iter().all(|source| failing.contains(&source.address)) {
                         self.view.set_status(NodeStatus::default());
                         if reported.insert(error.to_string()) {
-                            tracing::warn!(%address, %error, "no node provides the cluster's state; retrying");
+                            tracing::warn!(%address, %error, "no node provides the cluster's state; retrying. Check that the nodes are running, and that RINGHOLD_NODES has their internal addresses");
                         }
                     }
                 }

@@ -148,7 +148,7 @@ impl Calls {
         for message in std::mem::take(&mut self.messages) {
             cx.begin_step();
             if let Err(error) = pubsub::run(cx, "publish", &message, &mut Reply::default()).await {
-                tracing::warn!(error = error.text(), "the messages of a script could not be published");
+                tracing::warn!(error = error.text(), "the Pub/Sub messages of a Lua script could not be published");
                 break;
             }
         }
