@@ -49,11 +49,11 @@ const GROWTH_FACTOR: usize = 16;
 /// A violation of the framing. If the peer caused it, the connection cannot be used any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum FrameError {
-    #[error("a frame of {0} bytes is above the limit")]
+    #[error("a frame of {0} bytes exceeds the internal protocol's size limit")]
     TooLong(usize),
-    #[error("a frame is too short for its head")]
+    #[error("a frame of the internal protocol is shorter than its header")]
     TooShort,
-    #[error("unknown reply status {0}")]
+    #[error("a response of the internal protocol has the unknown status {0}")]
     UnknownStatus(u8),
 }
 

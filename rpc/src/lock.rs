@@ -21,7 +21,7 @@ impl Drop for Lock {
     /// and `exec`.
     fn drop(&mut self) {
         if let Err(error) = self.0.unlock() {
-            tracing::warn!(%error, "cannot unlock a file");
+            tracing::warn!(%error, "cannot release a file lock; it ends when the file is closed");
         }
     }
 }

@@ -87,7 +87,11 @@ impl<T> Followed<T> {
         loop {
             let (now, validity) = (unix_now(), expiry::validity_of(self.name));
             if let Some(validity) = validity.filter(|validity| validity.is_reminder_due(now, reminded_at)) {
-                tracing::warn!(days = (validity.end - now) / DAY, "the certificate of {} must be renewed", self.name);
+                tracing::warn!(
+                    days = (validity.end - now) / DAY,
+                    "the certificate of {} is near or past its expiry, and must be renewed",
+                    self.name
+                );
                 reminded_at = Some(now);
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
@@ -111,7 +115,7 @@ impl<T> Followed<T> {
                     expiry::record_refusal(self.name, error);
                     tracing::error!(
                         error,
-                        "the new certificate cannot be used; {} goes on with the present one",
+                        "the new certificate cannot be used; {} keeps the current one until the files are corrected",
                         self.name
                     );
                 }

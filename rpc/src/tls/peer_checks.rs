@@ -57,7 +57,11 @@ impl PeerChecks {
     fn record(&self, failures: BTreeMap<String, String>) {
         let former = std::mem::replace(&mut *self.failures.lock(), failures.clone());
         for (address, error) in failures.iter().filter(|(address, error)| former.get(*address) != Some(*error)) {
-            tracing::warn!(address, error, "new connections to a node fail; correct this before any process restarts");
+            tracing::warn!(
+                address,
+                error,
+                "new connections to a node fail the TLS handshake, though open ones still work; correct the certificates before any process restarts"
+            );
         }
         if failures.is_empty() && !former.is_empty() {
             tracing::info!("no node refuses new connections any more");
