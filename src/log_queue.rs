@@ -106,7 +106,10 @@ fn write_lines(mut out: File) {
                 log_drops::add();
             } else if is_last && let lines @ 1.. = log_drops::total() - reported {
                 reported += lines;
-                tracing::warn!(lines, "log lines were dropped, because standard error was not read in time");
+                tracing::warn!(
+                    lines,
+                    "log lines were dropped, because standard error was not read in time; check the log collector"
+                );
             }
         });
     }

@@ -74,7 +74,7 @@ fn build(settings: &NodeSettings) -> anyhow::Result<Node> {
         node.address = advertise,
         health = %node.health_address(),
         data = %settings.data.display(),
-        "the node listens"
+        "this node is listening for routers and other nodes"
     );
     Ok(node)
 }

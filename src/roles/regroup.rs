@@ -80,7 +80,9 @@ impl Regrouping {
         let has_majority = newest.is_majority(&present);
         // A running member may have a newer log, and in maintenance mode all nodes are expected back.
         if !has_majority && (!running.is_empty() || state.maintenance.is_some()) {
-            tracing::warn!("most voters of this cluster are not running, and nothing is served until they are");
+            tracing::warn!(
+                "a majority of this cluster's Raft voters is not running, and nothing is served until it is; start the missing nodes"
+            );
             return Ok(Some(Self::default()));
         }
         let commands = if state.maintenance.is_some() { Vec::new() } else { removals(newest.state(), &present) };

@@ -11,6 +11,6 @@ pub(super) fn extend_stop(timeout: Duration) {
         socket.send_to(format!("EXTEND_TIMEOUT_USEC={}", timeout.as_micros()).as_bytes(), path)
     };
     if let Err(error) = UnixDatagram::unbound().and_then(send) {
-        tracing::warn!(%error, "systemd could not be told of RINGHOLD_STOP_TIMEOUT, so its TimeoutStopSec applies");
+        tracing::warn!(%error, "cannot ask systemd to wait for RINGHOLD_STOP_TIMEOUT, so the unit's TimeoutStopSec limits this stop");
     }
 }
