@@ -2,8 +2,9 @@
 
 use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
 
+use futures_util::future::join_all;
 use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, wait};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     maintenance::cli,
@@ -175,27 +176,68 @@ async fn a_corrupt_store_fails_no_read_and_is_refilled_after_its_files_are_remov
     assert_eq!(stored(&api, "database").await, ITEMS);
 }
 
-#[tokio::test]
-async fn a_write_to_memory_waits_for_the_row_that_a_failed_one_has_left_on_a_replica() {
+/// Sends one request for each item's number at once, and returns which were acknowledged.
+async fn acknowledged(api: &Api, route: &str, body: impl Fn(usize) -> Value) -> Vec<bool> {
+    join_all((0..ITEMS).map(async |n| api.post(route, &body(n)).await.status == 200)).await
+}
+
+async fn set_each(api: &Api, prefix: &str, strategy: &str) -> Vec<bool> {
+    acknowledged(api, "/api/cache/set", |n| json!({"key": format!("{prefix}{n}"), "value": n, "strategy": strategy}))
+        .await
+}
+
+/// Stores write-through items, and stalls the disk of node 2, which stays in its ranges because no replica can be spared.
+async fn start_with_stalled_disk(replicas: u8) -> (Fleet, Vec<Disk>) {
     let (mut fleet, disks) = start(0).await;
     fleet.start_router_with(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "2000")]).await;
-    let api = fleet.api();
-    // This keeps the sick node in its ranges.
-    api.patch("/api/cluster/settings", &json!({"min_in_sync": 2})).await.ok();
-    let acknowledged = async |strategy: &str| {
-        let set = async |n| {
-            let item = json!({"key": format!("k{n}"), "value": n, "strategy": strategy});
-            api.post("/api/cache/set", &item).await.status == 200
-        };
-        futures_util::future::join_all((0..ITEMS).map(set)).await
-    };
-    assert_eq!(acknowledged("write_through").await, [true; ITEMS]);
-
+    let settings = json!({"replication_factor": replicas, "min_in_sync": replicas});
+    fleet.api().patch("/api/cluster/settings", &settings).await.ok();
+    wait_acknowledged(&fleet.api(), "k", "write_through").await;
+    fleet.wait_settled().await;
     disks[2].set_stalled(true);
-    let first = acknowledged("lru").await;
+    (fleet, disks)
+}
+
+async fn wait_acknowledged(api: &Api, prefix: &str, strategy: &str) {
+    wait::until("acknowledged writes", async || (set_each(api, prefix, strategy).await == [true; ITEMS]).then_some(()))
+        .await;
+}
+
+#[tokio::test]
+async fn a_write_to_memory_waits_for_the_row_that_a_failed_one_has_left_on_a_replica() {
+    let (fleet, disks) = start_with_stalled_disk(2).await;
+    let api = fleet.api();
+    let first = set_each(&api, "k", "lru").await;
     assert!(first.contains(&false) && first.contains(&true), "{first:?}");
-    assert_eq!(acknowledged("lru").await, first);
+    assert_eq!(set_each(&api, "k", "lru").await, first);
+    for other in ["k", "new"] {
+        let sets =
+            |n| ["k", other].map(|prefix| json!({"op": "set", "key": format!("{prefix}{n}"), "value": n})).into();
+        assert_eq!(acknowledged(&api, "/api/cache/transaction", sets).await, first, "{other}");
+    }
+    assert_eq!(set_each(&api, "without-row", "lru").await, [true; ITEMS]);
 
     disks[2].set_stalled(false);
-    wait::until("acknowledged writes", async || (acknowledged("lru").await == [true; ITEMS]).then_some(())).await;
+    wait_acknowledged(&api, "k", "lru").await;
+}
+
+#[tokio::test]
+async fn a_new_primary_waits_for_the_rows_that_its_predecessor_has_left() {
+    let (mut fleet, disks) = start_with_stalled_disk(3).await;
+    let api = fleet.api();
+    assert_eq!(set_each(&api, "k", "lru").await, [false; ITEMS]);
+    let id = fleet.id(0).await;
+    fleet.kill(&[0]);
+    wait::until("the failover", async || {
+        let response = api.get("/api/cluster").await;
+        let cluster = (response.status == 200).then(|| response.json())?;
+        (cluster["nodes"].as_array()?.iter().find(|node| node["id"] == id)?["primary_ranges"] == 0).then_some(())
+    })
+    .await;
+    api.patch("/api/cluster/settings", &json!({"min_in_sync": 2})).await.ok();
+    wait_acknowledged(&api, "without-row", "lru").await;
+    assert_eq!(set_each(&api, "k", "lru").await, [false; ITEMS]);
+
+    disks[2].set_stalled(false);
+    wait_acknowledged(&api, "k", "lru").await;
 }

@@ -85,7 +85,17 @@ fn continues_hold(op: &PointOp<'_>) -> bool {
 fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
     let may_lack = node.tiering.stores.may_lack_items() || node.tiering.stores.replicas_lacking_since() != 0;
     request.backend != Backend::Memory
-        || (request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request)))
+        || (request.namespace != OWN_NAMESPACE
+            && (may_lack
+                || engine.writes_through(request)
+                || (engine.has_tiers() && waits_for_rows(node, engine, request))))
+}
+
+/// Returns whether a program may overwrite a key whose row is still on a replica's disk (rule R3).
+#[cold]
+fn waits_for_rows(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
+    let mut programs = request.ops.iter().filter(|op| requests::ends_program(&op.action));
+    programs.any(|op| node.tiering.follows_removal(engine, (request.namespace, request.backend), op.hash))
 }
 
 /// Returns whether any hit lacks its value, because the value was evicted from memory and must be loaded from a

@@ -61,6 +61,13 @@ struct SettleRequest {
     removals: bool,
 }
 
+impl SettleRequest {
+    /// Creates a request for all records and removals of a space.
+    fn of_space((namespace, backend): (NamespaceId, Backend)) -> Self {
+        Self { backend, locations: vec![(namespace, 0)], all: true, removals: true }
+    }
+}
+
 /// Waits until the other replicas have written these records to disk, and have deleted the rows that they leave behind.
 /// Older releases do the latter only with `removals`.
 ///
@@ -102,20 +109,10 @@ impl Tiering {
             return removals::settled_in(self, namespace, backend, deadline).await;
         }
         let removal = self.unconfirmed.begin(space, None);
-        self.settle_space(space, ranges.collect(), deadline).await.map(|()| removal.confirm())
-    }
-
-    /// Waits until the disks of all members of `ranges` are up to date with a space.
-    pub(super) async fn settle_space(
-        &self,
-        (namespace, backend): (NamespaceId, Backend),
-        ranges: BTreeSet<RangeId>,
-        deadline: Deadline,
-    ) -> Result<(), Fault> {
-        let request = SettleRequest { backend, locations: vec![(namespace, 0)], all: true, removals: true };
+        let request = SettleRequest::of_space(space);
         let (here, there) =
-            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges, deadline));
-        here.and(there)
+            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges.collect(), deadline));
+        here.and(there).map(|()| removal.confirm())
     }
 
     /// Returns the members whose disks a request is waiting for, in the ranges that this node leads and that can spare them.
@@ -203,20 +200,41 @@ async fn ask_replica(
 
 /// Keeps only the promotions whose pending members have all their records on disk. The others are checked again later.
 pub(crate) async fn ready(tiering: &Tiering, changes: Vec<Change>) -> Vec<Change> {
-    let mut late = BTreeSet::new();
     let has_rows = tiering.stores.local().next().is_some()
         || (tiering.stores.journal.is_some() && tiering.engine().is_some_and(Engine::has_tiers));
-    if has_rows && !changes.is_empty() {
-        let replicas: BTreeSet<NodeId> = changes.iter().map(|change| change.member.node).collect();
-        let request = SettleRequest { backend: Backend::Memory, locations: Vec::new(), all: true, removals: true };
-        let request = encode(&request).unwrap_or_default();
-        let asked = replicas.into_iter().map(|replica| {
-            let request = &request;
-            async move { (replica, request_settle(tiering, replica, request, Deadline::after(READY_MAX)).await) }
-        });
-        late.extend(join_all(asked).await.into_iter().filter(|(_, has_it)| !has_it).map(|(replica, _)| replica));
-    }
+    let replicas = changes.iter().filter(|_| has_rows).map(|change| change.member.node).collect();
+    let request = SettleRequest { backend: Backend::Memory, locations: Vec::new(), all: true, removals: true };
+    let late = ask_once(tiering, replicas, &request, Deadline::after(READY_MAX)).await;
     changes.into_iter().filter(|change| !late.contains(&change.member.node)).collect()
+}
+
+/// Returns the members of `ranges`, including this node, whose disks are not up to date with a space by the deadline.
+pub(super) async fn lagging_members(
+    tiering: &Tiering,
+    space: (NamespaceId, Backend),
+    ranges: &BTreeSet<RangeId>,
+    deadline: Deadline,
+) -> BTreeSet<NodeId> {
+    let members = members_of(&tiering.base.control.state(), ranges).collect();
+    ask_once(tiering, members, &SettleRequest::of_space(space), deadline).await
+}
+
+/// Returns the nodes that do not confirm a request. No client waits for them, so they are not reported to the leader.
+async fn ask_once(
+    tiering: &Tiering,
+    nodes: BTreeSet<NodeId>,
+    request: &SettleRequest,
+    deadline: Deadline,
+) -> BTreeSet<NodeId> {
+    let (encoded, me) = (&encode(request).unwrap_or_default(), tiering.base.control.node_id());
+    let asked = nodes.into_iter().map(|node| async move {
+        let has_confirmed = match Some(node) == me {
+            true => settle(tiering, request, deadline).await.is_ok() && !deadline.has_passed(),
+            false => request_settle(tiering, node, encoded, deadline).await,
+        };
+        (!has_confirmed).then_some(node)
+    });
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Returns the in-sync and pending members of `ranges`. A node occurs once for each of its ranges.

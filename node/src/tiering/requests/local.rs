@@ -45,6 +45,7 @@ impl Serving<'_> {
         let is_changed = |outcome: &Outcome| match outcome {
             Outcome::Deleted { found } => *found || leaves_row,
             Outcome::Edited { .. } => leaves_row,
+            Outcome::Ran { has_written, .. } | Outcome::Committed { has_written, .. } => *has_written && leaves_row,
             outcome => has_row(outcome),
         };
         for (op, outcome) in ops.iter().zip(&*outcomes).filter(|(_, outcome)| is_changed(outcome)) {

@@ -22,7 +22,7 @@ use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome};
 use ringhold_model::{
     ClusterId, Version,
     config::{Backend, Strategy},
-    wire::{Action, Fault, PointOp, PointRequest, REPLY_BYTES_MAX},
+    wire::{Action, Fault, PointOp, PointRequest, REPLY_BYTES_MAX, Step},
 };
 use ringhold_rpc::Deadline;
 use tokio::{sync::MutexGuard, time::Instant};
@@ -86,6 +86,14 @@ impl Class {
             Action::Increment { .. } | Action::Swap { .. } | Action::Touch { .. } => Self::Change,
             Action::Run { .. } | Action::Transact { .. } => Self::Program,
         }
+    }
+}
+
+/// Returns whether the action applies the writes of a script, a Redis command or a transaction.
+pub(crate) fn ends_program(action: &Action<'_>) -> bool {
+    match action {
+        Action::Transact { step, .. } => matches!(**step, Step::Commit),
+        action => matches!(action, Action::Run { .. }),
     }
 }
 
@@ -187,7 +195,8 @@ impl Serving<'_> {
             if leaves_row {
                 removals.extend(self.begin_removals(part));
             } else {
-                leaves_row = is_write && !write_path.is_behind() && part.iter().any(|op| self.follows_removal(op));
+                let mut writes = part.iter().filter(|op| is_write || ends_program(&op.action));
+                leaves_row = writes.any(|op| self.follows_removal(op, write_path));
             }
             let mut done = match (Class::of(&first.action), write_path) {
                 _ if blocked.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&blocked[&first.hash]))],

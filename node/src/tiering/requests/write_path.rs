@@ -164,10 +164,12 @@ impl Serving<'_> {
         ops.iter().map(|op| self.tiering.unconfirmed.begin(space, Some(state.range_of(op.hash)))).collect()
     }
 
-    /// Returns whether an unconfirmed removal may have left a row of this key on a replica's disk.
-    pub(super) fn follows_removal(&self, op: &PointOp<'_>) -> bool {
-        let space = (self.request.namespace, self.request.backend);
-        self.tiering.unconfirmed.covers(space, || self.tiering.base.control.state().range_of(op.hash))
+    /// Returns whether a write must ask the replicas only because an unconfirmed removal may have left a row of its key. A write to
+    /// the nodes' own disks asks them in any case.
+    pub(super) fn follows_removal(&self, op: &PointOp<'_>, write_path: WritePath) -> bool {
+        let is_elsewhere = write_path == WritePath::Memory || (self.store.is_shared() && !write_path.is_behind());
+        is_elsewhere
+            && self.tiering.follows_removal(self.engine, (self.request.namespace, self.request.backend), op.hash)
     }
 
     /// Returns whether this node's disk has a row of this key that is waiting to be deleted.
