@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::join_all;
 use ringhold_harness::{fleet::Fleet, names::Names, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -151,12 +152,16 @@ async fn a_node_drains_and_removes_itself_only_while_three_nodes_stay() {
 #[tokio::test]
 async fn a_node_with_a_last_live_replica_copies_it_instead_of_waiting_for_its_drain() {
     let mut fleet = start(5, &["--drain-on-stop", "true"]).await;
-    let (cluster, place) = (fleet.cluster().await, fleet.api().get("/api/cache/locate/k0").await.ok());
-    let number_of = |id: &Value| (0..5).find(|number| fleet.id_in(&cluster, *number) == id.as_u64()).unwrap();
-    let mut members = [&place["primary"], &place["copies"][0]];
-    members.sort_by_key(|id| **id == cluster["leader"]);
-    let [crashed, stopping] = members.map(number_of);
+    let (cluster, api) = (fleet.cluster().await, fleet.api());
+    let locate = async |n| api.get(&format!("/api/cache/locate/k{n}")).await.ok();
+    let places = join_all((0..ITEMS).map(locate)).await;
+    let place = places.iter().find(|place| place["copies"][0] != cluster["leader"]).unwrap();
+    let ids = [&place["primary"], &place["copies"][0]].map(|id| id.as_u64().unwrap());
+    let [stopping, crashed] = ids.map(|id| (0..5).find(|number| fleet.id_in(&cluster, *number) == Some(id)).unwrap());
+    // An idle primary does not exclude its replica, and fills no other one once that replica's lease has ended.
     fleet.kill(&[crashed]);
+    let has_failed_over = async || (row(&fleet.cluster().await, ids[1])?["primary_ranges"] == 0).then_some(());
+    wait::until("the failover", has_failed_over).await;
     fleet.terminate_together(&[stopping]);
     let log = fleet.log(stopping);
     assert!(log.contains(&format!("{STAYS_A_MEMBER} the other replicas of one of its ranges are down")), "{log}");
