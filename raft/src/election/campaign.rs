@@ -161,7 +161,7 @@ impl Campaign {
             self.not_before = Instant::now() + up_to(REFUSED_PAUSE);
             return;
         }
-        self.elect(role, "no leader is heard").await;
+        self.elect(role, "no heartbeat from a leader has arrived").await;
     }
 
     async fn elect(&mut self, role: &RaftRole, why: &str) {
@@ -176,7 +176,7 @@ impl Campaign {
         {
             return;
         }
-        tracing::info!(term = role.term + 1, "{why}; this node becomes a candidate");
+        tracing::info!(term = role.term + 1, "{why}; this node starts a Raft election");
         if let Err(error) = raft.trigger().elect().await {
             // The lifecycle task handles a Raft that has stopped.
             tracing::debug!(%error, "raft ended");

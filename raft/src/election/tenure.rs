@@ -116,7 +116,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         // vote for the new leader.
         let quorum_timeout_ms = QUORUM_TIMEOUT_MS + shared.sync_allowance().as_millis() as u64;
         if unanswered_ms >= quorum_timeout_ms && !FailPoint::LeadUnanswered.is_set() {
-            tracing::warn!(term = role.term, unanswered_ms, "no majority answers this leader; it steps down");
+            tracing::warn!(
+                term = role.term,
+                unanswered_ms,
+                "this node steps down as Raft leader, because most voters do not respond; check them and the network"
+            );
             *shared.election.resigned.lock() = Some((role.term, now + RESIGNED_MS));
             shared.send_step_down(&role, None, &mut calls);
         } else if delay_ms.is_some() && now >= tenure.searched_ms + SEARCH_EVERY_MS {

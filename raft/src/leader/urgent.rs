@@ -46,7 +46,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 let what = work::name(&command);
                 match propose_as_leader(&shared, lead, command, work::COMMAND_MAX).await {
                     Ok((index, reply)) if reply != Reply::Moved(0) => {
-                        tracing::info!(index, ?reply, "the leader: {what}")
+                        tracing::info!(index, ?reply, "the leader's command was applied: {what}")
                     }
                     outcome => {
                         tracing::debug!(?outcome, "the leader's command had no effect: {what}");
