@@ -275,3 +275,11 @@ async fn a_write_of_many_keys_refuses_a_conditional_header_that_it_would_drop() 
     }
     assert_eq!(api.value("k").await, Some(json!("old")));
 }
+
+/// Comparing each misplaced tag with each applied one would outlast the client's timeout.
+#[tokio::test]
+async fn a_flood_of_tags_in_both_places_is_refused() {
+    let (applied, misplaced) = ([vec!["a"; 32_000], vec!["b"]].concat(), vec!["b"; 32_000]);
+    let item = json!({"key": "k", "value": 1, "metadata": {"tags": applied}, "tags": misplaced});
+    assert_eq!(shared::api().post("/api/cache/set-batch", &json!(vec![item; 8])).await.status, 422);
+}

@@ -1,6 +1,10 @@
 //! The settings that are in effect for an item, from the request's known names, its headers and the configuration.
 
-use std::{fmt, panic::AssertUnwindSafe};
+use std::{
+    collections::{HashMap, HashSet},
+    fmt,
+    panic::AssertUnwindSafe,
+};
 
 use ringhold_model::{Version, key::NO_NAMESPACE, wire::Condition};
 use ringhold_router_core::Shared;
@@ -46,7 +50,9 @@ impl fmt::Debug for Surroundings<'_> {
 /// The settings in effect for one item, or for a request without items.
 pub(super) struct Effect {
     purpose: Purpose,
-    settings: Vec<Setting>,
+    settings: HashSet<Setting>,
+    /// The first value of each kind.
+    values: HashMap<Kind, String>,
     /// Whether the request gives a TTL in its right place.
     has_ttl: bool,
     /// Whether the item has the field `ttl`, which may be null.
@@ -78,8 +84,10 @@ impl Effect {
             has_ttl: settings.iter().any(|(kind, _)| *kind == Kind::Ttl),
             has_ttl_field: members.iter().any(|given| given.name == "ttl"),
             is_echo: members.iter().any(is_version),
-            settings,
+            settings: HashSet::new(),
+            values: HashMap::new(),
         };
+        effect.add(settings);
         if let Some(surroundings) = names.surroundings {
             effect.complete(surroundings);
         }
@@ -88,7 +96,7 @@ impl Effect {
 
     /// Adds the conditions in the headers, and the defaults of the options that the request leaves out.
     fn complete(&mut self, Surroundings { shared, namespace, conditions, .. }: &Surroundings<'_>) {
-        self.settings.extend(conditions.iter().filter_map(|condition| match condition {
+        self.add(conditions.iter().filter_map(|condition| match condition {
             Condition::Absent => Some((Kind::IfAbsent, ON.to_owned())),
             Condition::Present => Some((Kind::IfVersion, "*".to_owned())),
             Condition::OneOf(versions) if versions.len() == 1 => Some((Kind::IfVersion, versions[0].to_string())),
@@ -104,13 +112,20 @@ impl Effect {
             (Kind::Ttl, &config.default_ttl.to_string()),
         ] {
             if self.value(kind).is_none() {
-                self.settings.push((kind, default.to_owned()));
+                self.add([(kind, default.to_owned())]);
             }
         }
     }
 
-    fn value(&self, wanted: Kind) -> Option<&str> {
-        self.settings.iter().find(|(kind, _)| *kind == wanted).map(|(_, value)| value.as_str())
+    fn add(&mut self, settings: impl IntoIterator<Item = Setting>) {
+        for (kind, value) in settings {
+            self.values.entry(kind).or_insert_with(|| value.clone());
+            self.settings.insert((kind, value));
+        }
+    }
+
+    fn value(&self, kind: Kind) -> Option<&str> {
+        self.values.get(&kind).map(String::as_str)
     }
 
     /// Returns whether the outcome is the same without `setting`, which was given under the unknown `name`.

@@ -11,7 +11,7 @@ use super::{Given, Written};
 use crate::parse::names::{is_lifetime, is_spelled, is_synonym, plain};
 
 /// The property of a request that an option sets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Kind {
     Namespace,
     Backend,
