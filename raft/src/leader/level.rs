@@ -11,15 +11,19 @@ use crate::leasing::Levels;
 /// current level.
 ///
 /// A node that is down counts too, because it may return with its old release. A node that has never started does not
-/// count, so a new cluster begins at the level of its first leader.
-pub(super) fn rise(state: &ClusterState, known: &Levels, level_max: FeatureLevel) -> Option<Command> {
+/// count, so a new cluster begins at the level of its first leader. Once a new cluster `has_waited` for its founders, neither does one
+/// that has not reported its level.
+pub(super) fn rise(state: &ClusterState, known: &Levels, level_max: FeatureLevel, has_waited: bool) -> Option<Command> {
     let mut level = level_max.min(FeatureLevel::CURRENT);
     let mut nodes = Vec::new();
     for (id, node) in state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone) {
         let Some(incarnation) = node.incarnation else { continue };
-        let (run, of_node) = known.get(id).filter(|(run, _)| incarnation == *run)?;
-        level = level.min(*of_node);
-        nodes.push((*id, *run));
+        match known.get(id).filter(|(run, _)| incarnation == *run) {
+            Some((_, of_node)) => level = level.min(*of_node),
+            None if has_waited && state.plan.is_none() => {}
+            None => return None,
+        }
+        nodes.push((*id, incarnation));
     }
     (level > state.level).then_some(Command::RaiseLevel { level, nodes })
 }
@@ -30,7 +34,7 @@ mod tests {
 
     use ringhold_model::{
         Incarnation, NodeId,
-        cluster::{Addresses, Node},
+        cluster::{Addresses, Node, Plan},
     };
 
     use super::*;
@@ -64,7 +68,7 @@ mod tests {
 
     #[test]
     fn the_level_rises_when_every_node_that_is_not_gone_can_do_more() {
-        let rise = |state: &ClusterState, known: &Levels| rise(state, known, FeatureLevel::CURRENT);
+        let rise = |state: &ClusterState, known: &Levels| rise(state, known, FeatureLevel::CURRENT, false);
         let mut state = state();
         let nodes = vec![(NodeId(1), Incarnation(11)), (NodeId(2), Incarnation(12))];
         let raised = |level| Some(Command::RaiseLevel { level, nodes: nodes.clone() });
@@ -80,5 +84,15 @@ mod tests {
         }
         state.level = FeatureLevel(1);
         assert_eq!(rise(&state, &known(&[(1, 11, 1), (2, 12, 1)])), None, "it is there already");
+    }
+
+    #[test]
+    fn a_silent_node_is_left_out_only_of_a_new_cluster_that_has_waited() {
+        let (mut state, known) = (state(), known(&[(1, 11, 1)]));
+        let nodes = vec![(NodeId(1), Incarnation(11)), (NodeId(2), Incarnation(12))];
+        let raised = Command::RaiseLevel { level: FeatureLevel(1), nodes };
+        assert_eq!(rise(&state, &known, FeatureLevel::CURRENT, true), Some(raised));
+        state.plan = Some(Plan { id: 1, owners: Vec::new(), absent: [].into() });
+        assert_eq!(rise(&state, &known, FeatureLevel::CURRENT, true), None);
     }
 }

@@ -73,7 +73,8 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
         *work = None;
     }
     let work = work.get_or_insert_with(|| WorkState::new(lead));
-    let may_plan = may_plan(shared, &state, work.began);
+    let has_waited = work.began.elapsed() >= shared.settings.timings.first_plan_wait;
+    let may_plan = may_plan(shared, &state, has_waited);
     let (facts, outage) =
         (Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan }, &mut work.duties.planner.outage);
     if outage.needs_room(&facts) {
@@ -100,7 +101,7 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
     // Propose a rise of the feature level before the other commands. Once routers see the first plan, they assume that
     // a new cluster has reached its feature level.
     let level_max = *shared.leasing.level_max.lock();
-    for command in level::rise(&state, &shared.leasing.levels(), level_max).into_iter().chain(due) {
+    for command in level::rise(&state, &shared.leasing.levels(), level_max, has_waited).into_iter().chain(due) {
         if !work.propose(shared, command).await {
             break;
         }
@@ -182,7 +183,7 @@ pub(super) fn name(command: &Command) -> &'static str {
     }
 }
 
-fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
+fn may_plan(shared: &Shared, state: &ClusterState, has_waited: bool) -> bool {
     let expected = match &shared.settings.formation {
         Formation::Seeds(seeds) => seeds.len(),
         Formation::Alone | Formation::Join(_) => 1,
@@ -193,6 +194,6 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
     let active = || state.nodes.iter().filter(|(_, node)| node.state == NodeState::Active);
     let are_levels_known =
         active().all(|(id, node)| levels.get(id).is_some_and(|(run, _)| node.incarnation == Some(*run)));
-    (active().count() >= expected && are_levels_known && level::rise(state, &levels, level_max).is_none())
-        || since.elapsed() >= shared.settings.timings.first_plan_wait
+    (has_waited || (active().count() >= expected && are_levels_known))
+        && level::rise(state, &levels, level_max, has_waited).is_none()
 }
