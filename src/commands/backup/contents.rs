@@ -24,12 +24,16 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Returns whether restoring a namespace writes no rows to a backend.
-    pub(super) fn is_only_in_memory(&self, namespace: &str) -> bool {
+    /// Returns whether restoring a namespace writes no rows to a backend in which another cluster may keep its items.
+    pub(super) fn writes_no_shared_rows(&self, namespace: &str) -> bool {
         let id = self.state.namespace_id(namespace).unwrap_or_default();
         let mut spaces = self.spaces.iter().filter(|(space, _)| space.namespace == namespace);
         !self.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers()
-            && spaces.all(|(space, demand)| space.backend == Backend::Memory && demand.tiered == 0)
+            && spaces.all(|(space, demand)| match space.backend {
+                Backend::Memory => demand.tiered == 0,
+                Backend::File | Backend::Memcached => true,
+                Backend::Redis | Backend::Database => false,
+            })
     }
 }
 

@@ -180,7 +180,7 @@ async fn check_empty(api: &Retrying, held: &[SpaceSize], contents: &Contents) ->
         return Err(Failure::failed(format!("the cluster holds {items}, for example in {}; {CHOOSE}", first.space)));
     }
     let namespaces: BTreeSet<&str> = contents.spaces.keys().map(|space| &*space.namespace).collect();
-    for namespace in namespaces.into_iter().filter(|namespace| !contents.is_only_in_memory(namespace)) {
+    for namespace in namespaces.into_iter().filter(|namespace| !contents.writes_no_shared_rows(namespace)) {
         let response = api.call(Method::GET, namespace, &Path::new("/api/cluster/backup/foreign-rows"), None).await;
         let response =
             response.map_err(|failure| failure.about("the backends cannot be checked; --on-conflict skips that"))?;

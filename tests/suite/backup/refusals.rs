@@ -122,13 +122,16 @@ async fn a_backend_that_holds_another_clusters_items_is_refused() {
 
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
-async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory() {
-    let (source, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory_and_files() {
+    let (source, shell) = (Cluster::start_with(with_files(1)).await, Shell::new());
     source.api().set("k", json!(1)).await;
+    source.api().post("/api/cache/set", &json!({"key": "f", "value": 2, "backend": "file"})).await.ok();
     shell.run(&source.api(), "backup saved", 0).await;
-    let mut server = Server::redis().await;
-    let target = Cluster::start_with(Options { backends: server.settings.clone(), ..one_node() }).await;
+    let (mut server, mut options) = (Server::redis().await, with_files(1));
+    options.backends.redis = server.settings.redis.clone();
+    let target = Cluster::start_with(options).await;
     server.kill();
     shell.run(&target.api(), "restore saved", 0).await;
     assert_eq!(target.api().value("k").await, Some(json!(1)));
+    assert_eq!(target.api().value("f?backend=file").await, Some(json!(2)));
 }
