@@ -72,7 +72,7 @@ impl<'a> Restore<'a> {
             (false, _) if rules.on_conflict.is_some() => Importance::Unused,
             _ => Importance::Required,
         };
-        let target = target::inspect(api, importance).await?;
+        let target = target::inspect(api, &needed, importance).await?;
         let is_usable = |backend: &Backend| target.backends.contains(backend) && !target.down.contains(backend);
         let missing = needed.iter().filter(|backend| !is_usable(backend)).map(|backend| {
             let reason = if target.down.contains(backend) { "does not respond" } else { "the nodes lack" };
@@ -81,7 +81,7 @@ impl<'a> Restore<'a> {
         let missing: Vec<_> = missing.collect();
         if !missing.is_empty() && !rules.skips_missing_backends {
             let missing = missing.join("; ");
-            return Err(Failure::failed(format!("{missing}. Configure it, or give --skip-missing-backends")));
+            return Err(Failure::failed(format!("{missing}. Configure or start it, or give --skip-missing-backends")));
         }
         contents.spaces.retain(|space, _| is_usable(&space.backend));
         if rules.on_conflict.is_none() {

@@ -97,6 +97,26 @@ pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Fa
     }
 }
 
+/// Waits until the health report shows no trouble with a backend. Returns false if it keeps showing some.
+pub(super) async fn becomes_healthy(api: &Retrying, backend: Backend) -> Result<bool, Failure> {
+    let mut retries = api.retries();
+    let has_failed = |check: &Fields<'_>| {
+        check.text("name").as_deref() == Some(backend.as_str()) && check.get("ok").is_some_and(|ok| ok.get() == "false")
+    };
+    while api
+        .call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/health"), None)
+        .await?
+        .list("checks")?
+        .iter()
+        .any(has_failed)
+    {
+        if retries.pause(AttemptError::Transient(Failure::failed("the backend is down"))).await.is_err() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 async fn first_page(api: &Retrying, space: &Space) -> Result<ApiResponse, AttemptError> {
     let path = Path::new("/api/cache/keys?cursor=&limit=1").query("backend", Some(space.backend));
     let response = api.attempt(api.request(Method::GET, &space.namespace, &path)).await?;

@@ -1,5 +1,7 @@
 //! Inspects the target cluster of a restore.
 
+use std::collections::BTreeSet;
+
 use reqwest::Method;
 use ringhold_model::{FeatureLevel, cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
 use serde_json::json;
@@ -39,7 +41,12 @@ pub(super) enum Importance {
     Unused,
 }
 
-pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Importance) -> Result<Target, Failure> {
+/// Inspects the cluster for a restore that has items on the `needed` backends.
+pub(super) async fn inspect(
+    api: &Retrying,
+    needed: &BTreeSet<Backend>,
+    importance: impl Fn(Backend) -> Importance,
+) -> Result<Target, Failure> {
     let state = formed_state(api).await?;
     if state.level < FeatureLevel::BACKUPS {
         return Err(Failure::failed("a backup can be restored only once all nodes and this router are upgraded"));
@@ -51,6 +58,10 @@ pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Impo
     for &backend in Backend::ALL {
         let is_down = match importance(backend) {
             _ if backend == Backend::Memory => false,
+            // A listing does not ask a backend that was never used.
+            _ if needed.contains(&backend) && state.unused_backends.contains(&backend) => {
+                !source::becomes_healthy(api, backend).await?
+            }
             Importance::Required => false,
             Importance::Wanted => source::count(api, &Space::of_default(backend)).await.is_err(),
             Importance::Unused => source::is_down(api, backend).await?,

@@ -5,6 +5,7 @@ use std::fs;
 use ringhold_harness::{
     cluster::{Cluster, Options},
     server::Server,
+    wait,
 };
 use ringhold_model::config::CacheConfig;
 use ringhold_node::backend::{RedisSettings, Settings};
@@ -134,4 +135,22 @@ async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory_and_files
     shell.run(&target.api(), "restore saved", 0).await;
     assert_eq!(target.api().value("k").await, Some(json!(1)));
     assert_eq!(target.api().value("f?backend=file").await, Some(json!(2)));
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn a_needed_backend_that_is_down_before_its_first_use_is_refused_or_skipped() {
+    let (mut server, shell) = (Server::redis().await, Shell::new());
+    let start = async || Cluster::start_with(Options { backends: server.settings.clone(), ..one_node() }).await;
+    let (source, target) = (start().await, start().await);
+    source.api().set("k", json!(1)).await;
+    source.api().post("/api/cache/set", &json!({"key": "r", "value": 2, "backend": "redis"})).await.ok();
+    shell.run(&source.api(), "backup saved", 0).await;
+    server.kill();
+    let is_degraded = async || (target.api().get("/health").await.json()["status"] == "degraded").then_some(());
+    wait::until("the outage to be noticed", is_degraded).await;
+    let said = changes_nothing(&shell, &target, "restore saved --on-conflict replace", 1).await;
+    assert_says(&said, &["backend redis, which does not respond"]);
+    shell.run(&target.api(), "restore saved --skip-missing-backends", 0).await;
+    assert_eq!(target.api().value("k").await, Some(json!(1)));
 }
