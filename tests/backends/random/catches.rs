@@ -17,9 +17,11 @@ enum Step {
     Seen(Fact),
     Wait(u64),
     Crash,
+    /// A crash of nodes whose disks have hung from the start.
+    CrashAfterStall,
     Stop,
 }
-use Step::{Crash, Done, InDoubt, Seen, Stop, Wait};
+use Step::{Crash, CrashAfterStall, Done, InDoubt, Seen, Stop, Wait};
 
 fn item(value: &str, strategy: Strategy, ttl: u64) -> Change {
     Change::Set(Written { value: value.into(), ttl: Ttl::Seconds(ttl), tag: Some(value.into()), strategy })
@@ -38,6 +40,7 @@ fn is_accepted<'a>(rules: Rules, steps: impl IntoIterator<Item = &'a Step>) -> b
             Seen(fact) => before.push(fact.clone()),
             Wait(seconds) => now += Duration::from_secs(*seconds),
             Crash => history.suffer(Outage::Crash(now)),
+            CrashAfterStall => history.suffer(Outage::Crash(Duration::ZERO)),
             Stop => history.suffer(Outage::Stop),
         }
         let is_in_doubt = matches!(step, InDoubt(_));
@@ -74,6 +77,8 @@ fn an_item_without_a_row_may_be_lost_but_never_gives_way_to_an_older_one() {
 #[test]
 fn acknowledging_from_memory_loses_only_the_last_writes_before_a_crash() {
     assert_eq!(readable(FROM_MEMORY, &[set("2", Behind), Wait(3), set("3", Behind), Crash]), ["2", "3"]);
+    assert_eq!(readable(FROM_MEMORY, &[set("2", Behind), Wait(9), CrashAfterStall]), ["1", "2"]);
+    assert_eq!(readable(FROM_MEMORY, &[set("2", Behind), Wait(3), set("3", Behind), CrashAfterStall]), ["2", "3"]);
     assert_eq!(readable(FROM_MEMORY, &[set("2", Behind), Stop]), ["2"]);
     assert_eq!(readable(FROM_MEMORY, &[set("2", Behind), set("3", Through), Crash]), ["3"]);
     assert_eq!(readable(FROM_MEMORY, &[Done(Change::Delete), set("2", Behind), Crash]), ["2", "miss"]);

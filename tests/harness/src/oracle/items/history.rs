@@ -73,7 +73,7 @@ impl History {
                     add(&mut next, state.clone(), alternatives);
                 } else if let Some(results) = results {
                     for new in results.into_iter().filter(|new| operation.agrees(&operation.after, new.as_ref())) {
-                        let alternatives = self.after_write(alternatives.clone(), state, &new, operation.end);
+                        let alternatives = self.after_write(alternatives.clone(), state, &new, operation);
                         add(&mut next, new, alternatives);
                     }
                 } else if operation.agrees(&operation.after, seen) {
@@ -124,12 +124,14 @@ impl History {
         possible
     }
 
-    fn after_write(&self, mut alternatives: Alternatives, old: &State, new: &State, now: Duration) -> Alternatives {
+    fn after_write(&self, mut alternatives: Alternatives, old: &State, new: &State, write: &Operation) -> Alternatives {
         let mut earlier = std::mem::take(&mut alternatives.earlier);
         if self.rules.acknowledges_from_memory && new.as_ref().is_some_and(|new| new.strategy == Strategy::Behind) {
+            // This write would have waited for the disks if an old one had still been missing from them.
+            earlier.retain(|(_, until)| *until >= write.begin);
             earlier.insert((old.clone(), Duration::MAX));
             alternatives.earlier =
-                earlier.into_iter().map(|(old, until)| (old, until.min(now + UNWRITTEN_MAX))).collect();
+                earlier.into_iter().map(|(old, until)| (old, until.min(write.end + UNWRITTEN_MAX))).collect();
         }
         alternatives
     }
