@@ -333,6 +333,9 @@ impl Run {
             let mut fills = cluster["transfers"]["running"].as_array().into_iter().flatten();
             if fills.any(|fill| fill["elapsed_ms"].as_u64() > Some(STUCK_FILL_MS)) {
                 self.nodes.note("a fill waits for the missing key");
+                let logs = self.nodes.members.iter().map(|node| self.nodes.fleet.log(*node)).collect::<String>();
+                let names_key = |line: &str| line.contains("a fill waits") && line.contains("CACHE_ENCRYPTION_KEY");
+                assert!(logs.lines().any(names_key), "a fill is stuck, and no node names the key");
                 return true;
             }
             assert!(begin.elapsed() < wait::TIMEOUT, "the nodes neither serve nor exit");

@@ -7,6 +7,7 @@ use ringhold_backends::{Error, row::value_in};
 use ringhold_engine::{Block, Engine, WantedRow};
 use ringhold_model::{RangeId, Version, config::Backend};
 use ringhold_rpc::Deadline;
+use tokio::time::Instant;
 
 use super::LocalKey;
 use crate::tiering::{Tiering, form::is_corrupt};
@@ -18,9 +19,10 @@ const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Pause after a failed disk read.
 const PAUSE: Duration = Duration::from_millis(500);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(tiering: &Tiering) {
-    let mut pause = PAUSE_MAX;
+    let (mut pause, mut logged_at) = (PAUSE_MAX, None);
     loop {
         if pause < PAUSE_MAX {
             tokio::time::sleep(pause).await;
@@ -32,29 +34,38 @@ pub(super) async fn run(tiering: &Tiering) {
         let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();
         if !wanted.is_empty() {
             pause = PAUSE_MIN;
-            join_all(wanted.into_iter().map(|(range, rows)| read(tiering, engine, range, rows))).await;
+            let failures = join_all(wanted.into_iter().map(|(range, rows)| read(tiering, engine, range, rows))).await;
+            if let Some((backend, error)) = failures.into_iter().flatten().next()
+                && logged_at.is_none_or(|at: Instant| at.elapsed() >= LOG_INTERVAL)
+            {
+                tracing::warn!(%backend, %error, "a fill waits, because rows on this node's disk cannot be read");
+                logged_at = Some(Instant::now());
+            }
         }
     }
 }
 
-async fn read(tiering: &Tiering, engine: &Engine, range: RangeId, wanted: Vec<WantedRow>) {
+/// Passes the rows of one range to the engine, and returns the last error.
+async fn read(tiering: &Tiering, engine: &Engine, range: RangeId, wanted: Vec<WantedRow>) -> Option<(Backend, Error)> {
     let mut by_backend = BTreeMap::<Backend, Vec<WantedRow>>::new();
     for row in wanted {
         by_backend.entry(row.location.backend).or_default().push(row);
     }
-    let mut records = Vec::new();
+    let (mut records, mut failure) = (Vec::new(), None);
     for (backend, rows) in by_backend {
-        let (read, is_complete) = read_rows(tiering, engine, backend, &rows).await;
+        let (read, error) = read_rows(tiering, engine, backend, &rows).await;
         records.extend(read);
-        if !is_complete {
+        if let Some(error) = error {
+            failure = Some((backend, error));
             tokio::time::sleep(PAUSE).await;
         }
     }
     engine.loaded(range, records);
+    failure
 }
 
-/// Reads the rows that replication needs. Returns the complete records, each with its row's stamp, and whether all
-/// reads succeeded.
+/// Reads the rows that replication needs. Returns the complete records, each with its row's stamp, and the last error
+/// of a read.
 ///
 /// If a row is missing because it was overwritten, the engine requests the new one. If the disk has lost or corrupted
 /// it, it is fetched from another replica. If none has it, the item is removed.
@@ -63,13 +74,13 @@ async fn read_rows(
     engine: &Engine,
     backend: Backend,
     rows: &[WantedRow],
-) -> (Vec<(Version, Block)>, bool) {
-    let Some(store) = tiering.stores.get(backend) else { return (Vec::new(), true) };
+) -> (Vec<(Version, Block)>, Option<Error>) {
+    let Some(store) = tiering.stores.get(backend) else { return (Vec::new(), None) };
     let rows: Vec<_> =
         rows.iter().filter_map(|row| Some((row, local_key(tiering, engine, row).row_key(&row.block).ok()?))).collect();
     let keys: Vec<_> = rows.iter().map(|(_, key)| key.clone()).collect();
     let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
-    let (mut records, mut is_complete) = (Vec::new(), true);
+    let (mut records, mut failure) = (Vec::new(), None);
     for ((row, key), body) in rows.iter().zip(bodies) {
         let Some(stub) = row.block.absent() else { continue };
         let stamp = local_key(tiering, engine, row).stamp(stub.stamp);
@@ -77,13 +88,16 @@ async fn read_rows(
             Err(Error::Unreadable(why)) if is_corrupt(&why) => {
                 tracing::warn!(%backend, "discarding a corrupt row on this node's disk, found while copying it to another replica; check the disk");
                 let deleted = store.delete(&[(key.clone(), stamp)], Deadline::after(CALL_TIMEOUT)).await;
-                deleted.ok().filter(|deleted| deleted.contains(&true)).map(|_| None)
+                deleted.and_then(|deleted| deleted.contains(&true).then_some(None).ok_or(Error::Unreadable(why)))
             }
-            body => body.ok(),
+            body => body,
         };
-        let Some(body) = body else {
-            is_complete = false;
-            continue;
+        let body = match body {
+            Ok(body) => body,
+            Err(error) => {
+                failure = Some(error);
+                continue;
+            }
         };
         let value = body.as_ref().and_then(|body| value_in(body, stamp));
         match value {
@@ -95,7 +109,7 @@ async fn read_rows(
             None => drop(local_key(tiering, engine, row).read(store, Deadline::after(CALL_TIMEOUT)).await),
         }
     }
-    (records, is_complete)
+    (records, failure)
 }
 
 fn local_key<'a>(tiering: &'a Tiering, engine: &'a Engine, row: &'a WantedRow) -> LocalKey<'a> {
