@@ -206,6 +206,9 @@ impl Rig {
 
     async fn restart(&mut self) {
         self.fleet.start_nodes(&ALL);
+        for node in ALL {
+            self.fleet.wait_refilled(node).await;
+        }
         self.fleet.wait_healthy().await;
         self.fleet.wait_settled().await;
     }
