@@ -20,12 +20,10 @@ const STEPS_MAX: usize = 1_024;
 /// Returns the handovers and exclusions that requests may be waiting for. They are proposed without waiting for any
 /// other command.
 pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
-    let mut commands: Vec<Command> =
-        batches(&primaries::urgent_handovers(facts), |moves| Command::Handover { moves }).collect();
-    for changes in loss::exclusions(facts).values().chain(evacuation::exclusions(facts).values()) {
-        commands.extend(batches(changes, |changes| Command::Exclude { changes }));
-    }
-    commands
+    let excluded = [loss::exclusions(facts), evacuation::exclusions(facts)].concat();
+    batches(&primaries::urgent_handovers(facts), |moves| Command::Handover { moves })
+        .chain(batches(&excluded, |changes| Command::Exclude { changes }))
+        .collect()
 }
 
 /// The routine duties of one leadership. Their only state is timers.

@@ -42,17 +42,17 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     endangered(facts).filter(|assignment| assignment.record.pending.is_none()).filter_map(add).take(room).collect()
 }
 
-/// Returns the away members to exclude from ranges that are being evacuated, grouped by node.
+/// Returns the away members to exclude from ranges that are being evacuated.
 ///
 /// A primary cannot fill a new replica while it waits for an away member's promise or acknowledgement (rule L9). But
 /// the away member may still have the data, so it is excluded only once the range has a pending replica to fill.
-pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
-    let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
+pub(super) fn exclusions(facts: &Facts<'_>) -> Vec<Change> {
+    let mut excluded = Vec::new();
     for Assignment { range, record, .. } in endangered(facts) {
         let is_filling = record.pending.is_some_and(|member| facts.leases.stays(member.node))
             && record.primary.is_some_and(|primary| facts.leases.holds(primary));
         for &member in record.in_sync.iter().filter(|member| is_filling && facts.is_away(member.node)) {
-            excluded.entry(member.node).or_default().push(Change { range, epoch: record.epoch, member });
+            excluded.push(Change { range, epoch: record.epoch, member });
         }
     }
     excluded

@@ -1,7 +1,5 @@
 //! Removes nodes without a lease from their ranges, and resets ranges that have lost all members (rules L7, L9 and C6).
 
-use std::collections::BTreeMap;
-
 use ringhold_model::{
     NodeId,
     cluster::{Change, Command, NodeState, RangeRecord, Restart},
@@ -47,16 +45,16 @@ pub(super) fn late_members(facts: &Facts<'_>, contact: &Contact) -> Vec<Command>
     late.map(|(node, incarnation)| Command::NodeDown { node, incarnation, alive: alive() }).collect()
 }
 
-/// Returns the members that primaries are waiting for and that certainly hold no lease, grouped by node (rule L9). Only
+/// Returns the members that primaries are waiting for and that certainly hold no lease (rule L9). Only
 /// requests from live primaries count: if the primary has died, the member that it was waiting for may have the last
 /// replica.
-pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
-    let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
+pub(super) fn exclusions(facts: &Facts<'_>) -> Vec<Change> {
+    let mut excluded = Vec::new();
     for (by, standing) in facts.leases.nodes.iter().filter(|(_, standing)| standing.holds) {
         for change in standing.waits_for.iter().filter(|change| !facts.leases.may_hold(change.member.node)) {
             let record = facts.state.range(change.range).filter(|record| record.epoch == change.epoch);
             if record.is_some_and(|record| record.primary == Some(*by) && record.in_sync.contains(&change.member)) {
-                excluded.entry(change.member.node).or_default().push(*change);
+                excluded.push(*change);
             }
         }
     }

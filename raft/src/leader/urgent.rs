@@ -4,8 +4,11 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ringhold_model::cluster::Reply;
-use tokio::{task::JoinSet, time::sleep};
+use ringhold_model::cluster::{Command, Reply};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep},
+};
 
 use super::{Facts, Handovers, urgent, work};
 use crate::{leasing::now_ms, propose::propose_as_leader, shared::Shared};
@@ -15,11 +18,15 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The most commands that this loop tracks at once: those in flight, and those that had no effect and must not be
 /// repeated yet. The limit exceeds the number of nodes that are likely to fail together.
 const PROPOSED_MAX: usize = 256;
+/// The pause between exclusions, for each node of the cluster. Every node must apply each entry, so a large cluster collects more
+/// ranges in one. Up to twelve nodes, the pause is shorter than [`CHECK_INTERVAL`].
+const EXCLUSION_PAUSE_PER_NODE: Duration = Duration::from_millis(2);
+const EXCLUSION_PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Proposes urgent commands whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut proposed, mut names) = (JoinSet::new(), BTreeSet::new());
-    let mut handovers = Handovers::default();
+    let (mut handovers, mut exclude_at) = (Handovers::default(), Instant::now());
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
@@ -36,10 +43,16 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         };
         let state = shared.view.state();
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: false };
+        let may_exclude = Instant::now() >= exclude_at;
         for command in handovers.admit(urgent(&facts), &facts, |node| shared.control_channel(node)) {
             let name = (lead.term, work::digest(&command));
-            if proposed.len() >= PROPOSED_MAX || !names.insert(name) {
+            let is_exclusion = matches!(command, Command::Exclude { .. });
+            if (is_exclusion && !may_exclude) || proposed.len() >= PROPOSED_MAX || !names.insert(name) {
                 continue;
+            }
+            if is_exclusion {
+                exclude_at =
+                    Instant::now() + EXCLUSION_PAUSE_MAX.min(EXCLUSION_PAUSE_PER_NODE * leases.nodes.len() as u32);
             }
             let shared = Arc::clone(&shared);
             proposed.spawn(async move {

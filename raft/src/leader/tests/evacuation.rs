@@ -57,8 +57,7 @@ fn evacuations_are_limited_but_do_not_wait_for_other_moves() {
 fn a_member_that_is_away_is_excluded_only_once_a_replica_is_being_filled() {
     let mut world = stopping(3, "12>12 12>12+3");
     world.dies(2, 0);
-    let excluded: Vec<_> = exclusions(&world.facts()).into_values().flatten().collect();
-    assert_eq!(changes(&excluded), ["1:2"]);
+    assert_eq!(changes(&exclusions(&world.facts())), ["1:2"]);
 }
 
 #[test]

@@ -6,8 +6,8 @@ use ringhold_model::{
 };
 
 use super::world::{PLANNED, World, changes};
-use crate::leader::Contact;
 use crate::leader::loss::{downs, exclusions, resets};
+use crate::leader::{Contact, urgent};
 
 /// Returns the ranges that the leader would reset, each as `range:new primary`.
 fn due_resets(world: &World) -> Vec<String> {
@@ -206,9 +206,22 @@ fn a_range_goes_on_without_a_member_that_surely_has_no_lease_and_its_primary_wai
         let mut change = Change { range: RangeId(0), epoch: Epoch(PLANNED), member };
         edit(&mut world, &mut change);
         world.standing(1).waits_for = vec![change];
-        let excluded: Vec<Change> = exclusions(&world.facts()).into_values().flatten().collect();
-        assert_eq!(changes(&excluded), expected, "{name}");
+        assert_eq!(changes(&exclusions(&world.facts())), expected, "{name}");
     }
+}
+
+#[test]
+fn one_command_excludes_the_members_on_all_down_nodes() {
+    let mut world = World::of(3, "12>12 13>13");
+    let change = |range, node| {
+        let member = Member { node: NodeId(node), membership: MembershipId(PLANNED) };
+        Change { range: RangeId(range), epoch: Epoch(PLANNED), member }
+    };
+    let changes = vec![change(0, 2), change(1, 3)];
+    world.dies(2, 0);
+    world.dies(3, 0);
+    world.standing(1).waits_for.clone_from(&changes);
+    assert_eq!(urgent(&world.facts()), [Command::Exclude { changes }]);
 }
 
 #[test]
