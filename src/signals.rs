@@ -23,11 +23,13 @@ const HANGUP: &str = "SIGHUP";
 /// long as the process and is never joined.
 pub(crate) fn cancel_on_signal(on_stop: impl FnOnce() + Send + 'static) -> anyhow::Result<CancellationToken> {
     let cancel = CancellationToken::new();
-    let runtime =
-        runtime::Builder::new_current_thread().enable_all().build().context("signals cannot be waited for")?;
+    let runtime = runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("the runtime for signal handling cannot be started")?;
     let mut signals = {
         let _entered = runtime.enter();
-        Signals::install().context("signals cannot be handled")?
+        Signals::install().context("the signal handlers cannot be installed")?
     };
     let token = cancel.clone();
     let wait = move || {
@@ -45,7 +47,7 @@ pub(crate) fn cancel_on_signal(on_stop: impl FnOnce() + Send + 'static) -> anyho
         tracing::warn!("{name} received again: stopping at once");
         process::exit(INTERRUPTED)
     };
-    thread::Builder::new().name("signals".to_owned()).spawn(wait).context("the thread that waits for signals")?;
+    thread::Builder::new().name("signals".to_owned()).spawn(wait).context("the signal thread cannot be started")?;
     Ok(cancel)
 }
 

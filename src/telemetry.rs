@@ -23,8 +23,10 @@ const PANIC_WAIT: Duration = Duration::from_millis(200);
 
 /// Installs the global logger and the panic hook. May be called only once.
 pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
-    let filter = EnvFilter::builder().parse(quieted(settings, role)).context("RUST_LOG cannot be read")?;
-    log_queue::start().context("the log cannot be opened")?;
+    let filter = EnvFilter::builder()
+        .parse(quieted(settings, role))
+        .context("RUST_LOG is invalid; give a level such as `info`")?;
+    log_queue::start().context("logging cannot be started")?;
     let is_terminal = io::stderr().is_terminal();
     let builder =
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(thread_exit::stderr).with_ansi(is_terminal);
@@ -37,7 +39,7 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
         }
         LogFormat::Auto | LogFormat::Text => builder.compact().finish().with(UntilThreadExit).try_init(),
     };
-    opened.map_err(|error| anyhow!("the log cannot be opened: {error}"))?;
+    opened.map_err(|error| anyhow!("logging cannot be started: {error}"))?;
     panic::set_hook(Box::new(log_panic));
     Ok(())
 }

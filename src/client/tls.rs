@@ -64,7 +64,12 @@ fn builder(global: &Global, is_tls: bool) -> Result<reqwest::ClientBuilder, Fail
         // Parse both parts first to get precise errors. reqwest's errors are vague, or quote part of the private key.
         file.certificates().and(file.private_key()).map_err(failed)?;
         let found = Identity::from_pem(file.text().map_err(failed)?.as_bytes());
-        let unfit = |_| Failure::failed(format!("the key in {} cannot be used", path.display()));
+        let unfit = |_| {
+            Failure::failed(format!(
+                "the private key in {} (--client-cert-file) cannot be used for TLS",
+                path.display()
+            ))
+        };
         builder = builder.identity(found.map_err(unfit)?);
     }
     Ok(builder)

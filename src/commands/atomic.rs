@@ -45,7 +45,7 @@ pub(super) async fn touch(arguments: &TouchArgs, client: &Client) -> Result<(), 
 
 async fn call(client: &Client, path: &str, key: &str, body: String) -> Result<ApiResponse, Failure> {
     if is_dot_segment(key) {
-        return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
+        return Err(Failure::usage("the keys \".\" and \"..\" cannot be sent in a URL; use `get` and `set` with them"));
     }
     client.call_with(Method::POST, &Path::new(path).segment(key), body).await
 }

@@ -51,7 +51,8 @@ fn ca_certificates(given: &Given) -> anyhow::Result<String> {
 }
 
 fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Result<()> {
-    std::fs::create_dir_all(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
+    std::fs::create_dir_all(&options.dir)
+        .with_context(|| format!("the folder {} cannot be created", options.dir.display()))?;
     let made = Authority::make(cluster)?;
     let pair = PemPaths::of_authority(&options.dir);
     pair.create(&made, &[])?;
@@ -99,7 +100,7 @@ fn issue_to_client(name: &str, options: &CertsOptions) -> anyhow::Result<()> {
 /// Stores a new certificate in the folder `name`, with a copy of the CA certificate. Returns that folder.
 fn create(name: &str, made: &PemPair, options: &CertsOptions) -> anyhow::Result<PathBuf> {
     let folder = options.dir.join(name);
-    std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+    std::fs::create_dir_all(&folder).with_context(|| format!("the folder {} cannot be created", folder.display()))?;
     let (known, _) = PemPaths::of_authority(&options.dir).read()?;
     PemPaths::in_folder(folder.clone()).create(made, &[(&folder.join("ca.crt"), &known)])?;
     Ok(folder)

@@ -170,7 +170,7 @@ pub(super) async fn clients(command: ClientsCommand, client: &Client) -> Result<
 fn check_complete(response: &ApiResponse, is_change: bool) -> Result<(), Failure> {
     let warnings = response.print_warnings();
     if is_change && warnings > 0 {
-        Err(Failure::failed("the change may not have reached every router"))
+        Err(Failure::failed("the change may not have reached every router; see the warnings above"))
     } else {
         Ok(())
     }

@@ -222,7 +222,10 @@ async fn fetch_health(request: RequestBuilder) -> Result<(Health, f64), String> 
         None => format!("cannot be reached from here: {}", root_cause(&error)),
     })?;
     let date = response.headers().get(DATE).and_then(|date| OffsetDateTime::parse(date.to_str().ok()?, &Rfc2822).ok());
-    let health: Health = response.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
+    let health: Health = response
+        .json()
+        .await
+        .map_err(|_| "its /health response is not that of a Ringhold router or node".to_owned())?;
     // The `Date` header is the last resort, because hyper caches it, and never moves it back after a clock was corrected.
     let ahead = health.time().or(date).map_or(0.0, |there| ahead(there, begin));
     Ok((health, ahead))
@@ -257,7 +260,7 @@ impl CheckResult {
         let failed = failed.map(|check| format!("{}: {}", check.name, check.detail));
         let clock = (ahead.abs() > CLOCK_SKEW_SECONDS_MAX).then(|| {
             let side = if ahead > 0.0 { "ahead of" } else { "behind" };
-            format!("its clock is {:.0} s {side} the one here; let both follow a time server", ahead.abs())
+            format!("its clock is {:.0} s {side} the one here; synchronise both clocks with NTP", ahead.abs())
         });
         let changes = failed.chain(health.warnings).chain(clock).collect();
         Self {

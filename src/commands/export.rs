@@ -48,7 +48,7 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
         (Some(exports), _, Some(every)) => repeat(Duration::ZERO, every, async || onto(&exports).await).await,
         (None, None, None) => check(export(&arguments.file).await?),
         (None, ..) => Err(Failure::usage(format!(
-            "--keep and --every need a folder that is there, not {}",
+            "--keep and --every need an existing folder, but {} is not one",
             arguments.file.display()
         ))),
     }

@@ -21,7 +21,7 @@ use crate::{
 /// Prints the cached value. On a miss, runs `command`, and stores and prints its output.
 pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> Result<(), Failure> {
     if is_dot_segment(&arguments.key) {
-        return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
+        return Err(Failure::usage("the keys \".\" and \"..\" cannot be sent in a URL; use `get` and `set` with them"));
     }
     let backend = arguments.target.backend.as_deref();
     // Ask the router to wait for at most half the client's timeout, so that its response arrives in time.
@@ -73,7 +73,7 @@ async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
 fn printed_by(command: &str) -> Result<String, Failure> {
     let mut shell = Command::new("sh");
     let output = shell.args(["-c", command]).stdin(Stdio::inherit()).stderr(Stdio::inherit()).output();
-    let output = output.context("no shell can be started")?;
+    let output = output.context("`sh` cannot be started to run the command")?;
     if !output.status.success() {
         return Err(Failure::failed(format!("the command failed: {}", output.status)));
     }

@@ -12,7 +12,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Runs `work`, or drops it and returns `None` on SIGINT, SIGTERM or SIGHUP.
 pub(super) async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
-    let mut signals = Signals::install().context("signals cannot be handled")?;
+    let mut signals = Signals::install().context("the signal handlers cannot be installed")?;
     tokio::select! {
         outcome = work => Ok(Some(outcome)),
         _ = signals.next() => Ok(None),
@@ -22,7 +22,7 @@ pub(super) async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Opt
 /// Runs cleanup `work` after a first signal, or drops it and returns `None` on SIGINT or SIGTERM. SIGHUP is ignored,
 /// because a closing terminal sends it repeatedly.
 pub(super) async fn until_second_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
-    let mut signals = Signals::install().context("signals cannot be handled")?;
+    let mut signals = Signals::install().context("the signal handlers cannot be installed")?;
     tokio::select! {
         outcome = work => Ok(Some(outcome)),
         _ = signals.next_except_hangup() => Ok(None),

@@ -89,7 +89,7 @@ pub(super) fn value(text: &str, is_string: bool) -> Result<Box<RawValue>, Failur
 fn metadata(given: Option<&str>, tags: &[String]) -> Result<Option<Box<RawValue>>, Failure> {
     let fields: Fields<'_> = match given {
         Some(text) => serde_json::from_str(text).map_err(|error| {
-            Failure::usage(format!("--metadata is no JSON object ({error}); give {{\"name\": value}}"))
+            Failure::usage(format!("--metadata is not a JSON object ({error}); give {{\"name\": value}}"))
         })?,
         None if tags.is_empty() => return Ok(None),
         None => Fields::default(),

@@ -40,7 +40,7 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
         )));
     }
     let items: Fields<'_> = serde_json::from_str(&text)
-        .map_err(|error| Failure::failed(format!("{shown} is no JSON object of keys and values: {error}")))?;
+        .map_err(|error| Failure::failed(format!("{shown} is not a JSON object of keys and values: {error}")))?;
     let path = Path::new("/api/cache/warm").query("backend", arguments.backend.as_deref()).query("ttl", arguments.ttl);
     let bar = progress::bytes("warm", Some(text.len() as u64));
     let (mut stored, mut failed, mut evicted, mut evicted_by) = (0, 0, 0, None);

@@ -78,7 +78,7 @@ impl Printer {
                 return Ok(true);
             }
             if pending.len() > LINE_BYTES_MAX {
-                return Err(Failure::failed("the response is not an event stream of Ringhold"));
+                return Err(Failure::failed("the response is not an event stream; does --url name a ringhold router?"));
             }
         }
         Ok(false)

@@ -129,7 +129,10 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         let mut outcome = serve();
         stop_nodes.cancel();
         for node in nodes {
-            outcome = outcome.and(node.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a node panicked"))));
+            outcome =
+                outcome.and(node.join().unwrap_or_else(|_| {
+                    Err(anyhow::anyhow!("a node panicked; report this as a bug, with the log above"))
+                }));
         }
         outcome
     })

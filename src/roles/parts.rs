@@ -12,7 +12,7 @@ use crate::{
 };
 
 pub(super) fn bind(address: &str, what: &str) -> anyhow::Result<TcpListener> {
-    port::bind(address).with_context(|| format!("the {what} {address} cannot be listened on; is another node running?"))
+    port::bind(address).with_context(|| format!("cannot listen on the {what} {address}; is another node running?"))
 }
 
 /// The folder, sockets and seeds of one node. Its other options come from the settings.

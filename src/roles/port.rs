@@ -70,7 +70,7 @@ pub(super) fn check_free(addr: SocketAddr, command: &str, flag: &str) -> anyhow:
             ))
         }
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(anyhow!(
-            "port {port} needs more rights than this user has; take one above 1023: `{command} {flag} 8000`"
+            "port {port} needs privileges that this user lacks; use one above 1023: `{command} {flag} 8000`"
         )),
         Err(error) => {
             Err(error).with_context(|| format!("{addr} cannot be listened on; HOST must be an address of this machine"))

@@ -167,7 +167,7 @@ impl Snapshot {
             aside = self.folder.join(format!("{SET_ASIDE}-{number}"));
         }
         let renamed = fs::rename(&file, &aside).and_then(|()| File::open(&self.folder)?.sync_all());
-        renamed.with_context(|| format!("{} cannot be set aside", file.display()))?;
+        renamed.with_context(|| format!("the snapshot {} cannot be renamed", file.display()))?;
         let aside = aside.display();
         print_note(&format!(
             "{why}. The snapshot is set aside as {aside}, and no start loads it. To load it yourself: \

@@ -40,7 +40,7 @@ impl Collector {
             // Without TLS, do not load the system's CAs, because a container may have none.
             client = client.tls_certs_only([]);
         }
-        let client = client.build().context("no client for the collector of traces can be made")?;
+        let client = client.build().context("the HTTP client for the trace collector cannot be created")?;
         Ok(Self { client, url: url.to_owned(), timeout: settings.timeout, resource })
     }
 
@@ -74,7 +74,7 @@ impl Collector {
     async fn send(&self, spans: &[Ended], timeout: Duration) -> anyhow::Result<()> {
         let request = self.client.post(&self.url).timeout(timeout).json(&request(&self.resource, spans));
         let response = request.send().await?;
-        ensure!(response.status().is_success(), "it answers {}", response.status());
+        ensure!(response.status().is_success(), "it responded with HTTP {}", response.status());
         Ok(())
     }
 }

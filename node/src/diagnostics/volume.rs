@@ -48,8 +48,8 @@ impl Volume {
     pub(crate) fn warning(&self) -> Option<String> {
         self.usage().filter(|usage| usage.free_bytes < LOW_BYTES).map(|usage| {
             format!(
-                "the disk of the data folder has only {} KiB free. Stored items are refused below 8 MiB, and the node ends when Raft \
-                 has used up its reserve. Free some space, or enlarge the disk",
+                "the disk of the data folder has only {} KiB free. Stored items are refused below 8 MiB, and the node exits when Raft \
+                 has used up its reserved disk space. Free some space, or enlarge the disk",
                 usage.free_bytes >> 10
             )
         })

@@ -94,9 +94,9 @@ fn client_name(name: &SanType) -> Option<String> {
 }
 
 pub(super) fn names_of(certificate: &str) -> anyhow::Result<Vec<SanType>> {
-    let (_, pem) = parse_x509_pem(certificate.as_bytes()).context("this is not a certificate")?;
-    let parsed = pem.parse_x509().context("this is not a certificate")?;
-    let names = parsed.subject_alternative_name()?.context("the certificate has no names")?;
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).context("the certificate is not in PEM format")?;
+    let parsed = pem.parse_x509().context("the PEM data is not an X.509 certificate")?;
+    let names = parsed.subject_alternative_name()?.context("the certificate has no subject alternative names")?;
     names.value.general_names.iter().map(name).collect()
 }
 
@@ -107,9 +107,9 @@ fn name(name: &GeneralName<'_>) -> anyhow::Result<SanType> {
         GeneralName::IPAddress(bytes) => {
             let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
             let address = v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
-            SanType::IpAddress(address.context("an address of the certificate is of no known kind")?)
+            SanType::IpAddress(address.context("an IP address in the certificate is neither IPv4 nor IPv6")?)
         }
-        other => return Err(anyhow!("the certificate has a name of another kind: {other}")),
+        other => return Err(anyhow!("the certificate names {other}, which is not a DNS name, IP address or URI")),
     })
 }
 

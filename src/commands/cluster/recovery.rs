@@ -79,8 +79,8 @@ pub(super) async fn recover(arguments: &RecoverArgs) -> Result<(), Failure> {
         print_note(&format!("WARNING: {} of the same cluster still answer: {}", names.len(), names.join(", ")));
         if arguments.yes && !arguments.force {
             return Err(Failure::failed(
-                "nothing was changed: where a majority of the voters can be started again, nothing has to be given up. If it cannot, stop \
-                 the nodes that answer, or add --force",
+                "nothing was changed, because other nodes of this cluster still answer. If a majority of the voters can be \
+                 started again, do that instead of a recovery. Otherwise stop the nodes that answer, or add --force",
             ));
         }
     }
@@ -120,8 +120,9 @@ fn about(state: &ClusterState) -> String {
 
 /// Decodes the cluster state from the response of `GET /api/cluster/backup`.
 fn state_in(text: &str) -> Result<ClusterState, Failure> {
-    let fields: Fields<'_> = serde_json::from_str(text).context("this is no backup of a cluster")?;
-    let state = fields.text("state").context("this is no backup of a cluster")?;
+    let fields: Fields<'_> =
+        serde_json::from_str(text).context("the data is not in the format of `ringhold cluster backup`")?;
+    let state = fields.text("state").context("the data is not in the format of `ringhold cluster backup`")?;
     let bytes = STANDARD.decode(state).context("the backup is damaged")?;
     Ok(ClusterState::from_saved(&bytes).map_err(anyhow::Error::new)?)
 }

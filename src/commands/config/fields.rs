@@ -112,7 +112,7 @@ async fn config(field: Option<&str>, backend: Option<&str>, client: &Client) -> 
     };
     let config = response.object("config")?;
     let value = config.get(name).or_else(|| response.fields().get(name));
-    let too_old = || Failure::usage(format!("the release of this router has no {name:?}"));
+    let too_old = || Failure::usage(format!("this router's release has no field {name:?}; upgrade the router"));
     print_value(value.ok_or_else(|| names::field(name).err().unwrap_or_else(too_old))?, client)
 }
 

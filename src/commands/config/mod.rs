@@ -54,8 +54,8 @@ async fn export(file: Option<&path::Path>, syntax: Option<Syntax>, client: &Clie
         client.output == Output::Json || file.and_then(path::Path::extension).is_some_and(|end| end == "json");
     let syntax = syntax.unwrap_or(if is_json { Syntax::Json } else { Syntax::Yaml });
     let response = client.call(Method::GET, &Path::new("/api/config").query("format", Some(word(&syntax)))).await?;
-    let document: String =
-        serde_json::from_str(response.field("document")?.get()).context("the document is not text")?;
+    let document: String = serde_json::from_str(response.field("document")?.get())
+        .context("the configuration in the router's response is not text")?;
     let Some(file) = file else { return print(&document) };
     // A pipe or a terminal cannot be synced.
     let sync = |()| if file.is_file() { fs::File::open(file)?.sync_all() } else { Ok(()) };

@@ -29,9 +29,9 @@ pub(super) fn field(name: &str) -> Result<Field, Failure> {
         Failure::usage(match similar.is_empty() {
             true => {
                 let names: Vec<_> = all().map(Field::qualified_name).collect();
-                format!("there is no {name:?}; the fields are {}", names.join(", "))
+                format!("there is no field {name:?}; the fields are {}", names.join(", "))
             }
-            false => format!("there is no {name:?}; did you mean {}?", similar.join(" or ")),
+            false => format!("there is no field {name:?}; did you mean {}?", similar.join(" or ")),
         })
     })
 }

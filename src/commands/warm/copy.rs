@@ -42,7 +42,10 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
         Some("true") => {}
         Some(_) => {
             let why = fields.get("error").map(reason).unwrap_or_default();
-            return Err(Failure::failed(format!("it ended after {} items: {why}", count("successful_count"))));
+            return Err(Failure::failed(format!(
+                "the warm-up stopped after {} items: {why}",
+                count("successful_count")
+            )));
         }
         None => return Err(Failure::failed("the response broke off; run the command again")),
     }
