@@ -82,6 +82,16 @@ async fn a_node_with_a_hanging_disk_is_set_aside_and_returns() {
 }
 
 #[tokio::test]
+async fn a_disk_that_hangs_before_its_first_row_fails_over() {
+    let (fleet, disks) = start(0).await;
+    let api = fleet.api().in_namespace("new");
+    // A new namespace changes the ledger, which a store without rows writes only with its first one.
+    store(&api, "memory", ITEMS).await;
+    disks[2].set_stalled(true);
+    wait::until("acknowledged writes", async || overwrite(&api).await.then_some(())).await;
+}
+
+#[tokio::test]
 async fn busy_unused_and_equally_sick_disks_set_nobody_aside() {
     let (fleet, disks) = start(100).await;
     let api = fleet.api();

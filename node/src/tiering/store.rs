@@ -168,7 +168,7 @@ impl Store {
     /// Records that this disk holds rows, or is about to. Writes its ledger (the record of which rows are valid) if
     /// that was postponed.
     pub(crate) async fn begin_use(&self, deadline: Deadline) -> Result<(), Error> {
-        self.ledger.settle(|rows| async move { self.put_now(&rows, deadline).await }).await
+        self.ledger.settle(|rows| async move { self.disk.watch(self.put_now(&rows, deadline)).await }).await
     }
 
     /// Writes this disk's ledger (the record of which rows are valid). With `may_defer`, a disk without rows postpones

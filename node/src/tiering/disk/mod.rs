@@ -68,6 +68,14 @@ impl DiskState {
         self.stall.current()
     }
 
+    /// Watches a write of the ledger for which an item's row waits. Otherwise such a write begins no stall.
+    pub(super) async fn watch(&self, put: impl Future<Output = Result<Vec<Put>, Error>>) -> Result<Vec<Put>, Error> {
+        let attempt = self.stall.begin(0);
+        let puts = put.await?;
+        attempt.end(if puts.iter().any(is_disks_fault) { Outcome::Failed } else { Outcome::Stored });
+        Ok(puts)
+    }
+
     /// Returns the bytes that new rows may still take, if that is known.
     pub(super) fn room(&self) -> Option<u64> {
         self.floor.room()
@@ -225,8 +233,11 @@ fn is_probe(key: &RowKey) -> bool {
     &*key.namespace == PROBE_FOLDER
 }
 
+fn is_disks_fault(put: &Put) -> bool {
+    matches!(put, Put::Refused(Error::Down(_) | Error::Silent(_) | Error::Refused(_)))
+}
+
 fn outcome_of(puts: &[Put], rows: &[Row]) -> Outcome {
-    let is_disks_fault = |put: &Put| matches!(put, Put::Refused(Error::Down(_) | Error::Silent(_) | Error::Refused(_)));
     if puts.iter().zip(rows).any(|(put, row)| *put == Put::Stored && !is_tombstone(&row.body)) {
         Outcome::Stored
     } else if puts.iter().any(is_disks_fault) {

@@ -253,7 +253,7 @@ pub(crate) async fn note_tiers(journal: &Store, cluster: ClusterId) -> bool {
     let stamp = Stamp { cluster, number: Version { epoch: Epoch(1), seq: 1 } };
     let Ok(body) = envelope(stamp, RawValue::TRUE).to_body() else { return false };
     let row = Row { key: note(), stamp, ttl_ms: None, body };
-    journal.put(&[row], Deadline::after(CALL_TIMEOUT)).await.is_ok_and(|put| put == [Put::Stored])
+    journal.disk.watch(journal.put(&[row], Deadline::after(CALL_TIMEOUT))).await.is_ok_and(|put| put == [Put::Stored])
 }
 
 fn note() -> RowKey {
