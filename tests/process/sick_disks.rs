@@ -251,3 +251,21 @@ async fn a_new_primary_waits_for_the_rows_that_its_predecessor_has_left() {
     disks[2].set_stalled(false);
     wait_acknowledged(&api, "k", "lru").await;
 }
+
+#[tokio::test]
+async fn values_that_a_replica_cannot_write_evict_no_stored_item() {
+    let (fleet, disks) = start_with_stalled_disk(2).await;
+    let (api, flooding) = (fleet.api(), fleet.api().in_namespace("flood"));
+    api.patch("/api/cache/config", &json!({"max_memory": 1_000_000})).await.ok();
+    set_each(&flooding, "first", "write_through").await;
+    wait::until("the stall", async || fleet.log(2).contains("has taken no write").then_some(())).await;
+    for round in 0..4 {
+        let item = |n| json!({"key": format!("{round}-{n}"), "value": "v".repeat(30_000), "strategy": "write_through"});
+        acknowledged(&flooding, "/api/cache/set", item).await;
+    }
+    disks[2].set_stalled(false);
+    wait_acknowledged(&api, "last", "write_through").await;
+    for n in 0..ITEMS {
+        assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)));
+    }
+}

@@ -1,11 +1,16 @@
 //! Keeps pinned values, which no eviction can free, from filling a node (rule R5).
 
-use ringhold_model::{NamespaceId, config::Backend};
+use std::sync::atomic::Ordering::Relaxed;
+
+use ringhold_model::{
+    NamespaceId,
+    config::{Backend, Strategy},
+};
 
 use crate::{
     policy::Pool,
-    records::RecordLocation,
-    table::{Engine, View},
+    records::{Block, RecordLocation},
+    table::{Engine, Shared, SpaceInfo, View},
 };
 
 /// The percentage of a memory limit that pinned values may take.
@@ -13,8 +18,30 @@ const SHARE_PERCENT: u64 = 50;
 /// Up to this percentage, pending values may still be overwritten, and a namespace that pins less than one percent may still
 /// write. One namespace's backlog then does not block the others.
 const RESERVE_PERCENT: u64 = 60;
+/// The percentage that a replica's unwritten values may take while its disk is stalled. Its primaries do not know about them.
+const STALLED_PERCENT: u64 = 10;
+
+impl Shared {
+    /// Returns whether this replica should take a record without its value, which it then fetches when its disk works again. That
+    /// is safe unless the write may be acknowledged from memory.
+    pub(crate) fn declines_value(&self, info: &SpaceInfo, block: &Block) -> bool {
+        if !self.local.is_stalled.load(Relaxed) || (info.defers_rows && block.strategy() == Some(Strategy::WriteBehind))
+        {
+            return false;
+        }
+        let unwritten = self.local.unwritten().bytes(|_| true);
+        let mut limits = info.pool.budget.iter().chain([&self.total]).map(|budget| budget.max_bytes());
+        limits.any(|max| unwritten.saturating_mul(100).checked_div(max) >= Some(STALLED_PERCENT))
+    }
+}
 
 impl Engine {
+    /// Records whether a store on this node's disk has stopped taking writes.
+    #[doc(hidden)]
+    pub fn set_disk_stalled(&self, is_stalled: bool) {
+        self.shared.local.is_stalled.store(is_stalled, Relaxed);
+    }
+
     /// Returns whether this node may accept a write whose value stays in memory until a store has it.
     pub fn has_room_to_pin(&self, location: RecordLocation) -> bool {
         let view = self.view.load();

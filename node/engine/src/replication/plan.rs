@@ -78,12 +78,16 @@ impl<'a> Plan<'a> {
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else { return false };
         match &effect.change {
             Change::Store(record) => {
-                if record.block.is_uncached() && self.shared.local.has_tiers(info.backend) {
+                let (mut record, is_local) = (record.clone(), self.shared.local.has_tiers(info.backend));
+                if is_local && record.block.is_cached() && self.shared.declines_value(info, &record.block) {
+                    record.block = record.block.without_value();
+                }
+                if is_local && record.block.is_uncached() {
                     let location =
                         RecordLocation { namespace: info.namespace, backend: info.backend, hash: effect.hash };
                     self.shared.local.set_valueless(location, true);
                 }
-                self.store(shard, info, effect.hash, record.clone())
+                self.store(shard, info, effect.hash, record)
             }
             Change::Edit(_) => false,
             Change::Remove { key, version, reason } => {

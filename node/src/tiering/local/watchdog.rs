@@ -55,9 +55,9 @@ async fn report_sickness(tiering: &Tiering) {
     let mut was_sick = false;
     loop {
         tiering.base.pace.next(INTERVAL).await;
-        let is_stalled =
-            |store: &Store| store.disk.stall(store.driver()).is_some_and(|(duration, _)| duration >= SICK_AFTER);
-        let is_sick = tiering.stores.disks().any(is_stalled);
+        let stall = tiering.stores.disks().filter_map(|store| Some(store.disk.stall(store.driver())?.0)).max();
+        tiering.engine().into_iter().for_each(|engine| engine.set_disk_stalled(stall >= Some(PROBE_AFTER)));
+        let is_sick = stall >= Some(SICK_AFTER);
         match (std::mem::replace(&mut was_sick, is_sick), is_sick) {
             (false, true) => tracing::error!(
                 "this node's disk has taken no write for {} s; it hangs, fails or is full. Free space on it, or repair it",

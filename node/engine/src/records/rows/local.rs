@@ -36,6 +36,8 @@ pub(crate) struct Local {
     invalidated: Mutex<BTreeMap<RecordLocation, Block>>,
     /// Whether any namespace has ever had `write_behind_ack=memory`. It is set before that view is published.
     pub has_deferred: AtomicBool,
+    /// Whether a store on this node's disk has taken no write for a while.
+    pub is_stalled: AtomicBool,
 }
 
 impl Local {
@@ -50,6 +52,7 @@ impl Local {
             valueless: Mutex::default(),
             invalidated: Mutex::default(),
             has_deferred: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
         }
     }
 
