@@ -368,6 +368,20 @@ fn pinned_values_get_half_of_the_memory_and_small_namespaces_a_reserve() {
 }
 
 #[test]
+fn pending_writes_leave_a_tenth_of_the_items_to_others() {
+    let mut rig = Rig::new(CacheConfig { max_items: 200, ..unlimited() });
+    let has_room = |rig: &Rig, namespace, key: &str| {
+        rig.engine.has_room_to_pin(RecordLocation { namespace, backend: Backend::Memory, hash: rig.hash(key) })
+    };
+    for n in 0..180 {
+        assert!(has_room(&rig, DEFAULT, "new"));
+        rig.put(&format!("k{n}"), unwritten(1).as_bytes());
+    }
+    assert!(!has_room(&rig, DEFAULT, "new") && has_room(&rig, DEFAULT, "k0") && has_room(&rig, OTHER, "new"));
+    assert!(rig.delete("k0") && has_room(&rig, DEFAULT, "new"));
+}
+
+#[test]
 fn no_stored_item_makes_room_for_a_replica_in_place_of_pinned_values() {
     for is_flushed in [false, true] {
         let mut rig = Rig::new(CacheConfig { max_items: 20, ..unlimited() });

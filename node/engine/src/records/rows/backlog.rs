@@ -13,8 +13,8 @@ use super::RecordLocation;
 #[derive(Debug, Default)]
 pub(crate) struct Backlog {
     entries: BTreeMap<RecordLocation, Waiting>,
-    /// The sum of the entries' bytes, for each space in which it is not zero.
-    bytes: BTreeMap<(NamespaceId, Backend), u64>,
+    /// The number of entries and the sum of their bytes, for each space that has any.
+    totals: BTreeMap<(NamespaceId, Backend), (u64, u64)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -26,14 +26,22 @@ struct Waiting {
 impl Backlog {
     /// Adds a location whose record pins `bytes`. One that is there already keeps its earlier time.
     pub(crate) fn add(&mut self, location: RecordLocation, now_ms: u64, bytes: u64) {
-        let entry = self.entries.entry(location).or_insert(Waiting { since_ms: now_ms, bytes: 0 });
-        let before = std::mem::replace(&mut entry.bytes, bytes);
-        self.recount(location, before, bytes);
+        let (count, sum) = self.totals.entry((location.namespace, location.backend)).or_default();
+        let entry = self.entries.entry(location).or_insert_with(|| {
+            *count += 1;
+            Waiting { since_ms: now_ms, bytes: 0 }
+        });
+        *sum = *sum + bytes - std::mem::replace(&mut entry.bytes, bytes);
     }
 
     pub(crate) fn remove(&mut self, location: RecordLocation) {
-        if let Some(entry) = self.entries.remove(&location) {
-            self.recount(location, entry.bytes, 0);
+        let Some(entry) = self.entries.remove(&location) else { return };
+        match self.totals.entry((location.namespace, location.backend)) {
+            Entry::Occupied(mut total) if total.get().0 > 1 => {
+                *total.get_mut() = (total.get().0 - 1, total.get().1 - entry.bytes)
+            }
+            Entry::Occupied(total) => drop(total.remove()),
+            Entry::Vacant(_) => {}
         }
     }
 
@@ -52,15 +60,11 @@ impl Backlog {
 
     /// Returns the bytes that are pinned in the selected spaces.
     pub(crate) fn bytes(&self, is_selected: impl Fn((NamespaceId, Backend)) -> bool) -> u64 {
-        self.bytes.iter().filter(|(space, _)| is_selected(**space)).map(|(_, bytes)| bytes).sum()
+        self.totals.iter().filter(|(space, _)| is_selected(**space)).map(|(_, (_, bytes))| bytes).sum()
     }
 
-    fn recount(&mut self, location: RecordLocation, before: u64, after: u64) {
-        match self.bytes.entry((location.namespace, location.backend)) {
-            Entry::Vacant(_) if after == 0 => {}
-            Entry::Vacant(entry) => drop(entry.insert(after)),
-            Entry::Occupied(entry) if *entry.get() + after == before => drop(entry.remove()),
-            Entry::Occupied(mut entry) => *entry.get_mut() = *entry.get() + after - before,
-        }
+    /// Returns the number of entries in the selected spaces.
+    pub(crate) fn count(&self, is_selected: impl Fn((NamespaceId, Backend)) -> bool) -> u64 {
+        self.totals.iter().filter(|(space, _)| is_selected(**space)).map(|(_, (count, _))| count).sum()
     }
 }
