@@ -4,7 +4,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ringhold_engine::{Commit, Removal, Stop, WalkLimits};
+use ringhold_engine::{Commit, Engine, Removal, Stop, WalkLimits};
 use ringhold_model::{
     FeatureLevel, NamespaceId, RangeId,
     config::Backend,
@@ -104,8 +104,22 @@ struct Request {
 /// Serves a multi-key request once the node has caught up with `view`. In a large space, it also waits for a turn (a
 /// permit to run one of the few concurrent walks).
 async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    let Request { method, namespace, backend, lookup, .. } = request;
     let engine = node.base.caught_up(view, deadline).await?;
+    let removes_rows = matches!(request.method, Method::Remove | Method::SharedRemove)
+        && engine.has_had_local_rows(request.namespace, request.backend);
+    let removal = removes_rows.then(|| node.tiering.unconfirmed.begin((request.namespace, request.backend), None));
+    let response = choose_walk(node, engine, request, deadline).await?;
+    removal.into_iter().for_each(|removal| removal.confirm());
+    Ok(response)
+}
+
+async fn choose_walk(
+    node: &Arc<Node>,
+    engine: &Engine,
+    request: Request,
+    deadline: Deadline,
+) -> Result<Vec<u8>, Fault> {
+    let Request { method, namespace, backend, lookup, .. } = request;
     if backend != Backend::Memory && !matches!(method, Method::Remove | Method::SharedRemove | Method::Purge) {
         node.tiering.stores.require(backend)?;
     }
@@ -171,7 +185,7 @@ async fn finish(
             }
             if let Some(removal) = found.removal() {
                 resume_removal(node, removal, &request, bounds, deadline).await?;
-                node.tiering.settle_removal((namespace, backend), removal.done.iter().copied(), deadline).await?;
+                node.tiering.settle_removal((namespace, backend), removal, deadline).await?;
                 // This response is too small to be worth another thread.
                 return found.encode(view);
             }

@@ -25,7 +25,7 @@ pub(crate) struct Tiering {
     pub(crate) stores: Stores,
     /// The calls that ask replicas to sync their disks.
     pub(super) settle_calls: SettleCalls,
-    pub(super) unconfirmed: Unconfirmed,
+    pub(crate) unconfirmed: Unconfirmed,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// The ranges whose leftover rows this node keeps as a standby (rule C10).

@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use parking_lot::Mutex;
-use ringhold_engine::{Engine, RecordLocation, Rows};
+use ringhold_engine::{Engine, RecordLocation, Removal, Rows};
 use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId, RangeId,
     cluster::{Change, ClusterState},
@@ -94,7 +94,7 @@ impl Tiering {
         Some(self.settle_calls.callers.get_or_init(|| Callers::new(options, connector.clone())))
     }
 
-    /// Waits until a removal by tag or pattern in these ranges would survive a restart of all nodes. That includes the space's
+    /// Waits until a removal by tag or pattern in the ranges that it has finished would survive a restart of all nodes. That includes the space's
     /// unwritten records, because a key's previous row may have other tags.
     ///
     /// # Errors
@@ -102,17 +102,18 @@ impl Tiering {
     pub(crate) async fn settle_removal(
         &self,
         space @ (namespace, backend): (NamespaceId, Backend),
-        ranges: impl Iterator<Item = RangeId>,
+        removal: &Removal,
         deadline: Deadline,
     ) -> Result<(), Fault> {
         if !self.engine().is_some_and(|engine| engine.has_had_local_rows(namespace, backend)) {
             return removals::settled_in(self, namespace, backend, deadline).await;
         }
-        let removal = self.unconfirmed.begin(space, None);
-        let request = SettleRequest::of_space(space);
+        // The other ranges may have lost items too.
+        removal.unfinished.iter().for_each(|range| drop(self.unconfirmed.begin(space, Some(*range))));
+        let (request, ranges) = (SettleRequest::of_space(space), removal.done.iter().copied().collect());
         let (here, there) =
-            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges.collect(), deadline));
-        here.and(there).map(|()| removal.confirm())
+            tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges, deadline));
+        here.and(there)
     }
 
     /// Returns the members whose disks a request is waiting for, in the ranges that this node leads and that can spare them.
