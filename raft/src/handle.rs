@@ -177,7 +177,8 @@ impl Handle {
 
     /// Reports that the protected rows are incomplete, so that the node leaves its ranges to intact members (rule R9).
     #[doc(hidden)]
-    pub fn doubt_rows(&self) {
+    pub fn doubt_rows(&self, has_outdated_store: bool) {
+        self.shared.has_outdated_store.store(has_outdated_store, Relaxed);
         self.shared.doubts_rows.store(true, Relaxed);
     }
 

@@ -145,6 +145,8 @@ pub(crate) struct Shared {
     pub(crate) restore_check: OnceLock<RestoreCheck>,
     /// Whether this node's disks have lost or damaged rows while it was down. It is set before the node runs.
     pub(crate) doubts_rows: AtomicBool,
+    /// Whether a whole store has vanished or gone back in time, so that none of its rows can be restored.
+    pub(crate) has_outdated_store: AtomicBool,
     /// The error of `restore_check` with which the node has ended.
     pub(crate) restore_failure: OnceLock<String>,
     /// The reason why this member delays its start. Only the start task writes it.
@@ -205,6 +207,7 @@ impl Shared {
             saved: OnceLock::new(),
             restore_check: OnceLock::new(),
             doubts_rows: AtomicBool::new(false),
+            has_outdated_store: AtomicBool::new(false),
             restore_failure: OnceLock::new(),
             start_obstacle: Mutex::default(),
             stop_signal_ms: OnceLock::new(),

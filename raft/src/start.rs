@@ -16,7 +16,7 @@ use crate::{
     handle::ProposeError,
     propose::propose_own,
     shared::{Me, Shared},
-    stored_rows::RowsGate,
+    stored_rows::{self, RowsGate},
 };
 
 /// The timeout of one proposal.
@@ -102,7 +102,7 @@ async fn propose_start(
     }
     let Me { birth, boot, .. } = *shared.me();
     let (addresses, zone, weight) = (shared.addresses.clone(), shared.settings.zone.clone(), shared.settings.weight);
-    let command = match (shared.saved.get().cloned(), rows.stands_by_unless.take()) {
+    let command = match (stored_rows::resumed(shared, &shared.view.state(), node), rows.stands_by_unless.take()) {
         (saved, Some(serving)) => Command::NodeReturn { node, birth, boot, addresses, zone, weight, saved, serving },
         (Some(saved), None) => Command::NodeResume { node, birth, boot, addresses, zone, weight, saved },
         (None, None) => Command::NodeStart { node, birth, boot, addresses, zone, weight },

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration
 
 use ringhold_model::{
     FeatureLevel, NodeId, RangeId,
-    cluster::{ClusterState, Command, Maintenance, RangeRecord},
+    cluster::{ClusterState, Command, Maintenance, RangeRecord, SavedRanges},
     fail_point::FailPoint,
     wire::{Fault, Method},
 };
@@ -88,8 +88,10 @@ impl RowsGate {
 
     /// Returns whether this node has doubtful rows, and so must not be a range's last member (rule R9). The others then wait for
     /// it as if it were absent, and it starts first. That ends after `reset_after_s`, because they may be doubtful or gone too.
+    /// An outdated store waits twice as long, so that it loses to one that is only damaged.
     fn defers_to_others(&mut self, shared: &Shared, state: &ClusterState) -> bool {
-        let timeout = Duration::from_secs(state.settings.reset_after_s.into());
+        let factor = if shared.has_outdated_store.load(Relaxed) { 2 } else { 1 };
+        let timeout = Duration::from_secs(state.settings.reset_after_s.into()) * factor;
         let has_ended = self.doubt_ends.get_or_insert_with(|| Deadline::after(timeout)).has_passed();
         shared.doubts_rows.load(Relaxed) && (!has_ended || state.maintenance.is_some())
     }
@@ -118,16 +120,37 @@ pub(crate) fn presence(shared: &Shared, caller: NodeId, request: PresenceRequest
     Ok(shared.returns.respond(caller, request, &shared.view.state(), &leases))
 }
 
+/// Returns the saved ranges that this node resumes. Their stored items are only stubs, so a node with an outdated store resumes
+/// only those for which no other node has rows.
+pub(crate) fn resumed(shared: &Shared, state: &ClusterState, me: NodeId) -> Option<SavedRanges> {
+    let saved = shared.saved.get()?;
+    if !shared.has_outdated_store.load(Relaxed) {
+        return Some(saved.clone());
+    }
+    let mut kept = SavedRanges::new(saved.boot);
+    for (range, record) in (0..=u16::MAX).map(RangeId).zip(&state.ranges) {
+        if let [member] = record.in_sync[..]
+            && member.node == me
+            && saved.contains(range, member)
+            && state.standbys(range).is_empty()
+        {
+            kept.insert(range, member.membership);
+        }
+    }
+    Some(kept)
+}
+
 /// Returns the ranges in which this node is in sync, and of which it has only rows.
 fn unsaved_ranges<'a>(
     shared: &'a Shared,
     state: &'a ClusterState,
     me: NodeId,
 ) -> impl Iterator<Item = (RangeId, &'a RangeRecord)> {
-    let saved = shared.saved.get().filter(|saved| state.nodes.get(&me).is_some_and(|node| node.boot <= saved.boot));
+    let saved =
+        resumed(shared, state, me).filter(|saved| state.nodes.get(&me).is_some_and(|node| node.boot <= saved.boot));
     (0..=u16::MAX).map(RangeId).zip(&state.ranges).filter(move |(range, record)| {
         let member = record.in_sync.iter().find(|member| member.node == me);
-        member.is_some_and(|member| !saved.is_some_and(|saved| saved.contains(*range, *member)))
+        member.is_some_and(|member| !saved.as_ref().is_some_and(|saved| saved.contains(*range, *member)))
     })
 }
 

@@ -1,6 +1,6 @@
 //! Tests of one node's disk that hangs, damages rows, loses them or goes back in time.
 
-use std::{fs, os::unix::fs::FileExt as _, path::PathBuf};
+use std::{fs, os::unix::fs::FileExt as _, path::PathBuf, process::Command};
 
 use futures_util::future::join_all;
 use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, wait};
@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 use crate::{
     maintenance::cli,
     power_cuts::wait_listed,
-    warm_restart::{resume, store, stored},
+    warm_restart::{self, resume, store, stored},
 };
 
 const ALL: [usize; 3] = [0, 1, 2];
 const ITEMS: usize = 60;
+/// An SQL condition that selects the row of one item.
+const ONE_ROW: &str = "id = (SELECT min(id) FROM ringhold_items WHERE item_key LIKE 'k%')";
 
 /// Starts three nodes, whose disks take `sync_ms` for a sync of their SQLite store.
 async fn start(sync_ms: u64) -> (Fleet, Vec<Disk>) {
@@ -42,8 +44,23 @@ fn sqlite_files(fleet: &Fleet, number: usize) -> Vec<PathBuf> {
     files.into_iter().filter(|file| file.exists()).collect()
 }
 
+/// Runs SQL statements on a node's SQLite store.
+fn run_sql(fleet: &Fleet, number: usize, statements: &str) {
+    let script = "import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=30).executescript(sys.argv[2])";
+    let file = fleet.members[number].data.join("cache.db");
+    assert!(
+        Command::new("python3").args(["-c", script]).arg(file).arg(statements).status().is_ok_and(|end| end.success())
+    );
+}
+
+fn remove_store(fleet: &Fleet, number: usize) {
+    sqlite_files(fleet, number).iter().for_each(|file| fs::remove_file(file).expect("the file exists"));
+}
+
 /// Changes one bit in every value that a node has in SQLite.
 fn flip_bits(fleet: &Fleet, number: usize) {
+    // SQLite's log has its own checksums, so it is moved into the file first.
+    run_sql(fleet, number, "PRAGMA wal_checkpoint(TRUNCATE)");
     let mut flipped = 0;
     for path in sqlite_files(fleet, number) {
         let bytes = fs::read(&path).expect("the file exists");
@@ -117,7 +134,7 @@ async fn rows_that_a_running_node_loses_are_restored_from_the_other_replica() {
     let api = fleet.api();
     store(&api, "database", ITEMS).await;
     let before = progress_after(&fleet, 2, &[]).await;
-    sqlite_files(&fleet, 2).iter().for_each(|file| fs::remove_file(file).unwrap());
+    remove_store(&fleet, 2);
     // A store that lacks rows records no progress.
     progress_after(&fleet, 2, &before).await;
     assert_eq!(fleet.terminate(0).code(), Some(0));
@@ -129,15 +146,48 @@ async fn flipped_bits_are_never_served_and_their_node_leaves_its_ranges_to_intac
     let (mut fleet, _) = start(0).await;
     let api = fleet.api();
     store(&api, "database", ITEMS).await;
-    // SQLite's log has its own checksums, so it is moved into the file first.
-    let checkpoint = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute('PRAGMA wal_checkpoint(TRUNCATE)')";
     fleet.kill_together(&ALL);
-    let file = fleet.members[2].data.join("cache.db");
-    assert!(std::process::Command::new("python3").args(["-c", checkpoint]).arg(file).status().unwrap().success());
     flip_bits(&fleet, 2);
     resume(&mut fleet, &ALL).await;
     assert_eq!(stored(&api, "database").await, ITEMS);
     assert!(fleet.log(2).contains("fails its checksum"));
+}
+
+#[tokio::test]
+async fn a_store_with_one_damaged_row_wins_over_a_vanished_one() {
+    let (mut fleet, _) = start(0).await;
+    let api = fleet.api();
+    api.patch("/api/cluster/settings", &json!({"reset_after_s": 6})).await.ok();
+    store(&api, "database", ITEMS).await;
+    progress_after(&fleet, 1, &[]).await;
+    fleet.kill_together(&ALL);
+    remove_store(&fleet, 1);
+    run_sql(
+        &fleet,
+        2,
+        &format!(
+            "UPDATE ringhold_items SET body = CAST(replace(body, 'secret 0', 'secret 8') AS BLOB) WHERE {ONE_ROW}"
+        ),
+    );
+    fleet.start_nodes(&[0, 1]);
+    wait::until("the first wait", async || fleet.log(1).contains("this node waits for").then_some(())).await;
+    resume(&mut fleet, &[2]).await;
+    assert!(stored(&api, "database").await >= ITEMS - 1);
+}
+
+#[tokio::test]
+async fn saved_ranges_without_their_store_yield_to_an_intact_replica() {
+    let mut fleet = warm_restart::start(3, &[]).await;
+    let api = fleet.api();
+    store(&api, "database", ITEMS).await;
+    progress_after(&fleet, 2, &[]).await;
+    cli(&fleet, "cluster maintenance on");
+    fleet.kill_together(&[0, 1]);
+    fleet.terminate(2);
+    assert!(warm_restart::file(&fleet, 2).exists());
+    remove_store(&fleet, 2);
+    resume(&mut fleet, &ALL).await;
+    assert_eq!(stored(&api, "database").await, ITEMS);
 }
 
 #[tokio::test]
@@ -170,16 +220,13 @@ async fn a_corrupt_store_fails_no_read_and_is_refilled_after_its_files_are_remov
     let (mut fleet, _) = start(0).await;
     let api = fleet.api();
     store(&api, "database", ITEMS).await;
-    let corrupt = "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], timeout=30); db.execute('PRAGMA writable_schema=ON'); \
-                   db.execute(\"UPDATE sqlite_master SET sql = 'CREATE nonsense' WHERE name = 'ringhold_items'\"); \
-                   db.execute('PRAGMA schema_version=1000'); db.commit()";
-    let file = fleet.members[2].data.join("cache.db");
-    assert!(std::process::Command::new("python3").args(["-c", corrupt]).arg(file).status().unwrap().success());
+    let corrupt = "UPDATE sqlite_master SET sql = 'CREATE nonsense' WHERE name = 'ringhold_items'";
+    run_sql(&fleet, 2, &format!("PRAGMA writable_schema=ON; BEGIN; {corrupt}; PRAGMA schema_version=1000; COMMIT"));
     assert_eq!(stored(&api, "database").await, ITEMS);
     assert!(cli(&fleet, "doctor").contains("has failed a read"));
 
     fleet.terminate(2);
-    sqlite_files(&fleet, 2).iter().for_each(|file| fs::remove_file(file).unwrap());
+    remove_store(&fleet, 2);
     resume(&mut fleet, &[2]).await;
     assert!(!cli(&fleet, "doctor").contains("has failed a read"));
     assert_eq!(fleet.terminate(0).code(), Some(0));

@@ -31,7 +31,7 @@ impl Tiering {
         }
         let is_doubtful = self.stores.disks().any(|store| !store.disk.is_whole(store.driver()));
         if is_doubtful {
-            self.base.control.doubt_rows();
+            self.base.control.doubt_rows(leftovers.iter().any(|disk| disk.outdated.is_some()));
         }
         if is_doubtful || !leftovers.iter().all(LeftoverRows::is_empty) {
             self.base.control.protect_rows(move |state, ranges| check_keys(&sealed, state, ranges));
