@@ -154,6 +154,25 @@ async fn flipped_bits_are_never_served_and_their_node_leaves_its_ranges_to_intac
 }
 
 #[tokio::test]
+async fn a_damaged_key_or_stamp_makes_a_store_doubtful_through_further_restarts() {
+    for column in ["item_key", "stamp"] {
+        let (mut fleet, _) = start(0).await;
+        let api = fleet.api();
+        store(&api, "database", ITEMS).await;
+        fleet.kill_together(&ALL);
+        run_sql(&fleet, 2, &format!("UPDATE ringhold_items SET {column} = 'x' || {column} WHERE item_key LIKE 'k%'"));
+        // The first start deletes the damaged rows. After the second, the node would be the last member of its ranges.
+        fleet.start_nodes(&[2]);
+        wait::until("the damage to be found", async || fleet.log(2).contains("has damaged rows").then_some(())).await;
+        fleet.kill(&[2]);
+        fleet.start_nodes(&[0, 1]);
+        wait::until("the wait for it", async || fleet.log(0).contains("this node waits for").then_some(())).await;
+        resume(&mut fleet, &[2]).await;
+        assert_eq!(stored(&api, "database").await, ITEMS, "{column}");
+    }
+}
+
+#[tokio::test]
 async fn a_store_with_one_damaged_row_wins_over_a_vanished_one() {
     let (mut fleet, _) = start(0).await;
     let api = fleet.api();

@@ -68,6 +68,8 @@ pub struct Database {
     /// The incarnation of the server at the last health check, and how often it has changed.
     incarnation: Mutex<Option<Incarnation>>,
     restarts: AtomicU64,
+    /// The number of SQLite's rows whose key or stamp was damaged.
+    damaged: AtomicU64,
 }
 
 impl std::fmt::Debug for Database {
@@ -95,9 +97,9 @@ impl Database {
             }
         };
         let connections = Arc::new(Connections::new(dialect, options.disable_statement_logging()));
-        let (incarnation, restarts) = Default::default();
+        let (incarnation, restarts, damaged) = Default::default();
         let (writes, file_check) = (Arc::new(Writes::new(connections.clone())), DiskThreads::new(1));
-        Ok(Self { writes, connections, file, file_check, incarnation, restarts })
+        Ok(Self { writes, connections, file, file_check, incarnation, restarts, damaged })
     }
 
     /// Arranges for SQLite's file to be created again if it was deleted.
@@ -192,9 +194,15 @@ impl Database {
         for row in &found {
             let (key, stamp): (&str, &str) = (column(row, 1)?, column(row, 2)?);
             let (expires_at, now): (i64, i64) = (column(row, 3)?, column(row, 4)?);
+            let key = RowKey { namespace: column::<&str>(row, 5)?.into(), key: key.into() };
+            if *dialect == Dialect::Sqlite && (id_in(row)? != id(&key) || Stamp::from_text(stamp).is_none()) {
+                self.damaged.fetch_add(1, Relaxed);
+                let id = id_in(row)?;
+                // After a failure, the next scan finds the row again.
+                drop(self.connections.run(Access::Write, || Statement::delete_damaged(id, stamp)).await);
+                continue;
+            }
             let Some(stamp) = Stamp::from_text(stamp) else { continue };
-            let namespace = column::<&str>(row, 5)?;
-            let key = RowKey { namespace: namespace.into(), key: key.into() };
             if (1..=now).contains(&expires_at) { &mut ended } else { &mut page.rows }.push((key, stamp));
         }
         // A read-only database can still be scanned.
@@ -292,6 +300,10 @@ impl Driver for Database {
             self.connections.run(Access::Write, || Statement::new(Dialect::Sqlite, &query)).await?;
             Ok(copy.into())
         })
+    }
+
+    fn damaged(&self) -> u64 {
+        self.damaged.load(Relaxed)
     }
 
     fn setbacks(&self) -> u64 {

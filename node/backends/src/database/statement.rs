@@ -120,6 +120,13 @@ impl<'a> Statement<'a> {
         page
     }
 
+    /// Deletes a row of SQLite unless it has been overwritten. `stamp` need not be valid.
+    pub(super) fn delete_damaged(id: Id, stamp: &str) -> Self {
+        let mut delete = Self::new(Dialect::Sqlite, "DELETE FROM ringhold_items WHERE id = ");
+        delete.value(Value::Id(id)).text(" AND stamp = ").value(Value::Text(stamp.into()));
+        delete
+    }
+
     /// Makes each kind of write without matching a row. This fails if the table is locked or read-only.
     pub(super) fn empty_writes(dialect: Dialect) -> Self {
         let writes = "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) \
