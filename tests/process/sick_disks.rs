@@ -136,7 +136,9 @@ async fn rows_that_a_running_node_loses_are_restored_from_the_other_replica() {
     let before = progress_after(&fleet, 2, &[]).await;
     remove_store(&fleet, 2);
     // A store that lacks rows records no progress.
-    progress_after(&fleet, 2, &before).await;
+    let file = fleet.members[2].data.join("stores.progress");
+    let is_repaired = |text: &String| text.as_bytes() != before && !text.contains("lacks rows");
+    wait::slowly_until("the repair", async || fs::read_to_string(&file).ok().filter(is_repaired)).await;
     assert_eq!(fleet.terminate(0).code(), Some(0));
     assert_eq!(stored(&api, "database").await, ITEMS);
 }

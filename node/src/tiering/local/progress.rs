@@ -3,6 +3,8 @@
 //! A store whose rows have changed gets a new *progress row*, and a file in the data folder later records that row's stamp. So
 //! an intact store is never behind the file, even in snapshots of several volumes that are a few seconds apart. Older releases
 //! change neither.
+//!
+//! The file also lists the stores that lack rows, because the damaged ones are gone once they have been noticed.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +25,7 @@ use crate::tiering::{Store, Stores, Tiering};
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const ROWS_MAX: usize = 256;
 
-/// The text of a progress row's stamp, for each store that has had one.
+/// The text of a progress row's stamp, for each store that has had one, and the [`damage_mark`] of each that lacks rows.
 type Marks = BTreeMap<String, String>;
 
 #[derive(Debug, Default)]
@@ -61,11 +63,29 @@ impl Progress {
         Ok(is_outdated)
     }
 
-    /// Gives each store that has changed a new progress row, unless it still lacks rows.
+    /// Returns whether a store lacked rows when the file was last written.
+    pub(super) fn was_damaged(&self, name: &str) -> bool {
+        self.recorded.contains_key(&damage_mark(name))
+    }
+
+    /// Notes which stores lack rows now.
+    pub(super) fn note_damage(&mut self, stores: &Stores) {
+        for store in stores.disks() {
+            let mark = damage_mark(stores.name(store));
+            match store.disk.is_whole(store.driver()) {
+                true => self.written.remove(&mark),
+                false => self.written.insert(mark, String::new()),
+            };
+        }
+    }
+
+    /// Gives each store that has changed or was repaired a new progress row, unless it still lacks rows.
     pub(super) async fn advance(&mut self, tiering: &Tiering) {
         let Some(run) = tiering.base.control.incarnation().filter(|_| self.file.is_some()) else { return };
+        self.note_damage(&tiering.stores);
         for store in tiering.stores.disks().filter(|store| store.disk.is_whole(store.driver())) {
-            let (name, changes) = (tiering.stores.name(store), Some(store.changes()));
+            let (name, changes) =
+                (tiering.stores.name(store), Some(store.changes() + store.disk.signs(store.driver())));
             if self.changes.get(name).copied().unwrap_or(Some(0)) == changes {
                 continue;
             }
@@ -108,6 +128,10 @@ pub(super) async fn set_aside(store: &Store, (name, ranges): (&str, usize), rows
         // The sweep after the start deletes whatever is left.
         drop(store.delete_unchanged(rows, Deadline::after(CALL_TIMEOUT)).await);
     }
+}
+
+fn damage_mark(name: &str) -> String {
+    format!("{name} lacks rows")
 }
 
 fn key() -> RowKey {

@@ -14,7 +14,8 @@ impl Tiering {
     /// # Errors
     /// A disk cannot be read; the message tells the operator what to do.
     pub(crate) async fn read_disks(&self, discards_unreadable: bool) -> Result<(), String> {
-        let leftovers = LeftoverRows::read(&self.stores, &mut *self.progress.lock().await).await?;
+        let mut progress = self.progress.lock().await;
+        let leftovers = LeftoverRows::read(&self.stores, &mut progress).await?;
         let mut sealed: Vec<_> = leftovers.iter().flat_map(|disk| disk.sealed.clone()).collect();
         describe(sealed.iter()).into_iter().for_each(|missing| tracing::warn!("{missing}"));
         if discards_unreadable {
@@ -28,6 +29,18 @@ impl Tiering {
                 .disks()
                 .filter(|store| self.stores.name(store) == name)
                 .for_each(|store| store.disk.note_missing_row());
+        }
+        for store in self.stores.disks().filter(|store| progress.was_damaged(self.stores.name(store))) {
+            store.disk.note_missing_row();
+        }
+        progress.note_damage(&self.stores);
+        progress.record().await;
+        for name in
+            self.stores.disks().filter(|store| store.driver().damaged() > 0).map(|store| self.stores.name(store))
+        {
+            tracing::warn!(
+                "the store `{name}` on this node's disk has damaged rows, so the node relies on other replicas"
+            );
         }
         let is_doubtful = self.stores.disks().any(|store| !store.disk.is_whole(store.driver()));
         if is_doubtful {
