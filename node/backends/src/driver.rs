@@ -196,6 +196,12 @@ pub trait Driver: fmt::Debug + Send + Sync {
         Box::pin(async { Err(Error::Refused("it cannot copy its rows".into())) })
     }
 
+    /// Returns the free bytes that [`keep_copy`](Self::keep_copy) needs.
+    #[doc(hidden)]
+    fn copy_bytes(&self) -> CallFuture<'_, u64> {
+        Box::pin(async { Ok(0) })
+    }
+
     /// Follows the backend's announcements, such as that of a failover, until the future is dropped.
     fn watch(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(std::future::pending())

@@ -183,6 +183,14 @@ impl Database {
         Ok(rows.iter().map(|(key, _)| gone.contains(&id(key))).collect())
     }
 
+    /// Returns the size of a number of SQLite's pages, which is given as an SQL expression.
+    async fn bytes_in_pages(&self, pages: &str) -> Result<u64, Error> {
+        let query =
+            format!("SELECT ({pages}) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size");
+        let rows = self.connections.run(Access::Read, || Statement::new(Dialect::Sqlite, &query)).await?;
+        Ok(rows.first().map_or(Ok(0), |row| column::<i64>(row, 0))?.unsigned_abs())
+    }
+
     /// Returns a page of one namespace, or of all.
     async fn page(&self, namespace: Option<&str>, after: Option<&str>, rows_max: usize) -> Result<RowPage, Error> {
         let rows_max = rows_max.clamp(1, ROWS_MAX);
@@ -284,11 +292,12 @@ impl Driver for Database {
             let Some(file) = self.file.clone() else { return Ok(None) };
             let space = self.file_check.clone().run(move || DiskSpace::of(file.parent()?)).await?;
             let Some(space) = space else { return Ok(None) };
-            let query = "SELECT freelist_count * page_size FROM pragma_freelist_count, pragma_page_size";
-            let rows = self.connections.run(Access::Read, || Statement::new(Dialect::Sqlite, query)).await?;
-            let reusable_bytes = rows.first().map_or(Ok(0), |row| column::<i64>(row, 0))?.unsigned_abs();
-            Ok(Some(DiskSpace { reusable_bytes, ..space }))
+            Ok(Some(DiskSpace { reusable_bytes: self.bytes_in_pages("freelist_count").await?, ..space }))
         })
+    }
+
+    fn copy_bytes(&self) -> CallFuture<'_, u64> {
+        Box::pin(self.bytes_in_pages("page_count - freelist_count"))
     }
 
     fn keep_copy(&self) -> CallFuture<'_, PathBuf> {

@@ -18,7 +18,7 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_backends::{
-    CallFuture, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource, row::is_tombstone,
+    CallFuture, DiskSpace, Driver, Error, Put, Row, RowKey, RowPage, ScanPage, Stamp, TimeSource, row::is_tombstone,
 };
 use tokio::time::Instant;
 
@@ -208,6 +208,14 @@ impl Driver for Disk {
 
     fn check_writes(&self) -> CallFuture<'_, ()> {
         self.driver.check_writes()
+    }
+
+    fn copy_bytes(&self) -> CallFuture<'_, u64> {
+        self.driver.copy_bytes()
+    }
+
+    fn space(&self) -> CallFuture<'_, Option<DiskSpace>> {
+        self.driver.space()
     }
 
     fn keep_copy(&self) -> CallFuture<'_, PathBuf> {

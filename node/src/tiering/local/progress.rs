@@ -24,6 +24,8 @@ use crate::tiering::{Store, Stores, Tiering};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const ROWS_MAX: usize = 256;
+/// The free bytes that a copy must leave for Raft.
+const COPY_MARGIN_BYTES: u64 = 2 << 20;
 
 /// The text of a progress row's stamp, for each store that has had one, and the [`damage_mark`] of each that lacks rows.
 type Marks = BTreeMap<String, String>;
@@ -110,6 +112,12 @@ impl Progress {
             self.recorded.clone_from(&self.written);
         }
     }
+}
+
+/// Returns the bytes that a disk lacks for a copy of an outdated store, if any.
+pub(super) async fn missing_room(store: &Store) -> Option<u64> {
+    let needed = store.driver().copy_bytes().await.ok().filter(|bytes| *bytes > 0)? + COPY_MARGIN_BYTES;
+    needed.checked_sub(store.driver().space().await.ok()??.free_bytes)
 }
 
 /// Moves rows of an outdated store into a copy of it, and reports that `ranges` ranges have no intact replica.

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use ringhold_model::{RangeId, cluster::ClusterState};
 
-use super::leftover_rows::{LeftoverRows, SealedRow};
+use super::{
+    leftover_rows::{LeftoverRows, SealedRow},
+    progress::missing_room,
+};
 use crate::tiering::Tiering;
 
 impl Tiering {
@@ -21,14 +24,19 @@ impl Tiering {
         if discards_unreadable {
             sealed = Vec::new();
         }
-        for name in leftovers.iter().filter_map(|disk| disk.outdated) {
+        let mut uncopied = None;
+        for disk in &leftovers {
+            let Some(store) = self.stores.disks().find(|store| Some(self.stores.name(store)) == disk.outdated) else {
+                continue;
+            };
+            let name = self.stores.name(store);
             tracing::warn!(
                 "the store `{name}` on this node's disk is missing or has reverted to older data, so the node relies on other replicas"
             );
-            self.stores
-                .disks()
-                .filter(|store| self.stores.name(store) == name)
-                .for_each(|store| store.disk.note_missing_row());
+            store.disk.note_missing_row();
+            if !disk.is_empty() {
+                uncopied = missing_room(store).await.map(|bytes| (name, bytes)).or(uncopied);
+            }
         }
         for store in self.stores.disks().filter(|store| progress.was_damaged(self.stores.name(store))) {
             store.disk.note_missing_row();
@@ -47,7 +55,9 @@ impl Tiering {
             self.base.control.doubt_rows(leftovers.iter().any(|disk| disk.outdated.is_some()));
         }
         if is_doubtful || !leftovers.iter().all(LeftoverRows::is_empty) {
-            self.base.control.protect_rows(move |state, ranges| check_keys(&sealed, state, ranges));
+            self.base.control.protect_rows(move |state, ranges| {
+                check_keys(&sealed, state, ranges).and(check_room(uncopied, state, ranges))
+            });
         }
         *self.leftovers.lock() = leftovers;
         Ok(())
@@ -61,6 +71,19 @@ fn check_keys(sealed: &[SealedRow], state: &ClusterState, ranges: &BTreeSet<Rang
     Err(format!(
         "{missing}, and no running node has them. Add the key to CACHE_ENCRYPTION_KEY on every node, or start with \
          CACHE_DISCARD_UNREADABLE=true to delete these items"
+    ))
+}
+
+/// Fails if rows must be set aside, because no other node has their range, and their store lacks some bytes for the copy.
+fn check_room(uncopied: Option<(&str, u64)>, state: &ClusterState, ranges: &BTreeSet<RangeId>) -> Result<(), String> {
+    let is_alone = |range: &RangeId| {
+        state.standbys(*range).is_empty() && state.range(*range).is_some_and(|record| record.in_sync.len() == 1)
+    };
+    let Some((name, bytes)) = uncopied.filter(|_| ranges.iter().any(is_alone)) else { return Ok(()) };
+    Err(format!(
+        "the store `{name}` has reverted to older data, and the disk lacks {} KiB for a copy of it. Free that space, or move the \
+         store's files away",
+        bytes.div_ceil(1_024)
     ))
 }
 
