@@ -87,3 +87,22 @@ async fn a_disk_with_room_only_for_small_rows_fails_over() {
     }
     assert!(fleet.log(2).contains("has taken no write"));
 }
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn a_node_that_is_full_of_stored_items_regains_its_reserve_after_a_restart() {
+    let (mut fleet, _volumes) = start().await;
+    let (api, mut count) = (fleet.api(), 0);
+    while write_through(&api, count, 500_000).await {
+        count += 1;
+    }
+    let reserves: Vec<_> = fleet.members.iter().map(|member| member.data.join("start.reserve")).collect();
+    for _ in 0..2 {
+        fleet.kill_together(&[0, 1, 2]);
+        fleet.start_nodes(&[0, 1, 2]);
+        for (number, reserve) in reserves.iter().enumerate() {
+            fleet.wait_ready(number).await;
+            wait::until("the reserve", async || reserve.exists().then_some(())).await;
+        }
+    }
+}

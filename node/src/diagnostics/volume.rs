@@ -1,12 +1,12 @@
 //! The room on the volume of the data folder.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustix::fs::statvfs;
 use tokio::{task::spawn_blocking, time::sleep};
 
-use crate::base::Base;
+use crate::{base::Base, persist::Folder};
 
 const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Below this many free bytes, the volume counts as full. Stored items stop well above it.
@@ -25,11 +25,15 @@ pub(crate) struct Usage {
 }
 
 impl Volume {
-    /// Measures the volume periodically, and tells the control plane whether it is full. Never returns.
-    pub(crate) async fn watch<T>(&self, folder: &Path, base: &Base) -> T {
+    /// Periodically reserves the room for the next start, measures the volume, and tells the control plane whether it is full. Never returns.
+    pub(crate) async fn watch<T>(&self, folder: &Folder, base: &Base) -> T {
         loop {
-            let folder = folder.to_owned();
-            let disk = spawn_blocking(move || statvfs(&folder)).await.ok().and_then(Result::ok);
+            let folder = folder.clone();
+            let measure = move || {
+                folder.reserve_room();
+                statvfs(folder.path())
+            };
+            let disk = spawn_blocking(measure).await.ok().and_then(Result::ok);
             // Some network and FUSE file systems report no size at all.
             let usage = disk.filter(|disk| disk.f_blocks > 0).map(|disk| Usage {
                 free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
