@@ -1,11 +1,13 @@
 //! Tests of volumes that fill up, with stored items or with another program's files.
 
+use std::fs;
+
 use ringhold_harness::{client::Api, fleet::Fleet, volume::Volume, wait};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::{
     maintenance::cli,
-    warm_restart::{store, stored},
+    warm_restart::{resume, store, stored},
 };
 
 async fn start() -> (Fleet, Vec<Volume>) {
@@ -105,4 +107,33 @@ async fn a_node_that_is_full_of_stored_items_regains_its_reserve_after_a_restart
             wait::until("the reserve", async || reserve.exists().then_some(())).await;
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn an_old_store_is_not_set_aside_without_room_for_its_copy() {
+    let (mut fleet, volumes) = start().await;
+    let (api, data) = (fleet.api(), fleet.members[2].data.clone());
+    api.patch("/api/cluster/settings", &json!({"replication_factor": 1})).await.ok();
+    fleet.wait_settled().await;
+    for key in &fleet.keys_by_owner(16).await[2][..16] {
+        let item = json!({"key": key, "value": "v".repeat(900_000), "backend": "database"});
+        api.post("/api/cache/set", &item).await.ok();
+    }
+    let file = data.join("stores.progress");
+    let mut progress: Value =
+        wait::slowly_until("a record of progress", async || serde_json::from_slice(&fs::read(&file).ok()?).ok()).await;
+    fleet.kill(&[2]);
+    // A record of later progress makes the store an old copy.
+    progress["database"] = format!("{:f<48}", &progress["database"].as_str().unwrap()[..32]).into();
+    fs::write(&file, progress.to_string()).unwrap();
+    volumes[2].fill();
+    volumes[2].free_some(2_000_000);
+    fleet.start_nodes(&[2]);
+    assert!(!fleet.wait_end(2).success());
+    assert!(fleet.log(2).contains("for a copy of it"), "{}", fleet.log(2));
+
+    volumes[2].free();
+    resume(&mut fleet, &[2]).await;
+    assert!(fleet.log(2).contains("its 16 rows of them are not served, and are kept in"), "{}", fleet.log(2));
 }

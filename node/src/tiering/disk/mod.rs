@@ -30,8 +30,6 @@ use super::write_health::PROBE_FOLDER;
 
 /// The time for which a failed read is reported.
 const REPORTED_FOR: Duration = Duration::from_secs(15 * 60);
-/// A disk that has room for a row of this size is not sick, although it may refuse larger ones.
-const PROBE_BYTES_MAX: usize = 1 << 20;
 
 /// The state that a wrapped driver shares with the node's tasks. The atomics are independent of each other, and so relaxed.
 #[derive(Debug, Default)]
@@ -168,7 +166,7 @@ impl Driver for Disk {
             let sizes = rows.iter().filter(|row| self.is_watched(&row.key)).map(|row| self.size_of(row));
             let attempt = sizes
                 .reduce(|sum, size| sum + size.max(floor::BLOCK_BYTES / 2))
-                .map(|bytes| self.state.stall.begin(bytes.min(PROBE_BYTES_MAX)));
+                .map(|bytes| self.state.stall.begin(bytes));
             let puts = self.put_rows(rows).await?;
             attempt.into_iter().for_each(|attempt| attempt.end(outcome_of(&puts, rows)));
             Ok(puts)

@@ -5,6 +5,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+/// A disk that has room for a write of this size is not sick, although it may refuse larger ones.
+const NEEDED_BYTES_MAX: usize = 1 << 20;
+
 #[derive(Debug, Default)]
 pub(super) struct Stall(Mutex<State>);
 
@@ -70,7 +73,7 @@ impl Drop for Attempt<'_> {
         let mut state = self.stall.0.lock();
         state.in_flight -= 1;
         match self.outcome {
-            Outcome::Failed => state.failed_bytes = Some(self.bytes),
+            Outcome::Failed => state.failed_bytes = Some(self.bytes.min(NEEDED_BYTES_MAX)),
             Outcome::Responded if state.failed_bytes.is_some() => {}
             Outcome::Stored | Outcome::Responded => {
                 (state.since, state.failed_bytes) = ((state.in_flight > 0).then(Instant::now), None);
@@ -119,5 +122,12 @@ mod tests {
         assert_eq!(stall.current(), Some((SECOND, 5)));
         stall.begin(5).end(Outcome::Stored);
         assert_eq!(stall.current(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_ordinary_write_ends_the_stall_after_an_oversized_one() {
+        let stall = Stall::default();
+        drop(stall.begin(30 << 20));
+        assert_eq!(stall.current(), Some((Duration::ZERO, NEEDED_BYTES_MAX)));
     }
 }
