@@ -3,7 +3,7 @@
 //!
 //! Warmed items therefore wait in a queue behind all of the policy's own items. One joins the policy, with the reads that
 //! it has had, once newer items amount to nine tenths of the list. So it gets about as much time as under LRU, and the
-//! policy always keeps its best tenth.
+//! policy keeps its best tenth, rounded down.
 
 use std::sync::atomic::AtomicU64;
 
