@@ -1,6 +1,6 @@
 //! Tests of volumes that fill up, with stored items or with another program's files.
 
-use std::fs;
+use std::{fs, time::SystemTime};
 
 use ringhold_harness::{client::Api, fleet::Fleet, volume::Volume, wait};
 use serde_json::{Value, json};
@@ -101,11 +101,11 @@ async fn a_node_that_is_full_of_stored_items_regains_its_reserve_after_a_restart
     let reserves: Vec<_> = fleet.members.iter().map(|member| member.data.join("start.reserve")).collect();
     for _ in 0..2 {
         fleet.kill_together(&[0, 1, 2]);
+        let began = SystemTime::now();
         fleet.start_nodes(&[0, 1, 2]);
-        for (number, reserve) in reserves.iter().enumerate() {
-            fleet.wait_ready(number).await;
-            wait::until("the reserve", async || reserve.exists().then_some(())).await;
-        }
+        let is_new = |file: fs::Metadata| file.modified().is_ok_and(|at| at > began);
+        let are_new = async || reserves.iter().all(|file| fs::metadata(file).is_ok_and(is_new)).then_some(());
+        wait::until("new reserves", are_new).await;
     }
 }
 

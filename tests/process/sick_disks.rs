@@ -168,7 +168,10 @@ async fn a_damaged_key_or_stamp_makes_a_store_doubtful_through_further_restarts(
         wait::until("the damage to be found", async || fleet.log(2).contains("has damaged rows").then_some(())).await;
         fleet.kill(&[2]);
         fleet.start_nodes(&[0, 1]);
-        wait::until("the wait for it", async || fleet.log(0).contains("this node waits for").then_some(())).await;
+        for number in [0, 1] {
+            let waits = async || fleet.get_from_node(number, "/health").await?.text.contains("waits for").then_some(());
+            wait::until("the wait for the damaged node", waits).await;
+        }
         resume(&mut fleet, &[2]).await;
         assert_eq!(stored(&api, "database").await, ITEMS, "{column}");
     }
