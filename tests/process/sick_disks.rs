@@ -324,19 +324,26 @@ async fn a_new_primary_waits_for_the_rows_that_its_predecessor_has_left() {
 }
 
 #[tokio::test]
-async fn values_that_a_replica_cannot_write_evict_no_stored_item() {
-    let (fleet, disks) = start_with_stalled_disk(2).await;
-    let (api, flooding) = (fleet.api(), fleet.api().in_namespace("flood"));
-    api.patch("/api/cache/config", &json!({"max_memory": 1_000_000})).await.ok();
-    set_each(&flooding, "first", "write_through").await;
-    wait::until("the stall", async || fleet.log(2).contains("has taken no write").then_some(())).await;
-    for round in 0..4 {
-        let item = |n| json!({"key": format!("{round}-{n}"), "value": "v".repeat(30_000), "strategy": "write_through"});
-        acknowledged(&flooding, "/api/cache/set", item).await;
-    }
-    disks[2].set_stalled(false);
-    wait_acknowledged(&api, "last", "write_through").await;
-    for n in 0..ITEMS {
-        assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)));
+async fn values_that_wait_for_a_replicas_disk_evict_no_stored_item() {
+    for is_stalled in [false, true] {
+        let (fleet, disks) = start_with_stalled_disk(2).await;
+        let api = fleet.api();
+        disks[2].set_stalled(is_stalled);
+        api.patch("/api/cache/config", &json!({"max_memory": 1_000_000})).await.ok();
+        if is_stalled {
+            set_each(&api, "first", "write_through").await;
+            wait::until("the stall", async || fleet.log(2).contains("has taken no write").then_some(())).await;
+        }
+        for round in 0..4 {
+            let value = "v".repeat(30_000);
+            let item = |n| json!({"key": format!("{round}-{n}"), "value": value, "strategy": "write_through"});
+            acknowledged(&api, "/api/cache/set", item).await;
+        }
+        wait_acknowledged(&api, "in-memory", "lru").await;
+        disks[2].set_stalled(false);
+        wait_acknowledged(&api, "last", "write_through").await;
+        for n in 0..ITEMS {
+            assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)), "{is_stalled}");
+        }
     }
 }

@@ -9,7 +9,7 @@ use ringhold_model::{NamespaceId, RangeId, config::Backend};
 
 use crate::{
     eviction::{Cause, LargeInUse, SAMPLE, fullest_list, in_eviction_order, ranks_comparable},
-    policy::{POOL_LISTS, Pool},
+    policy::{POOL_LISTS, Pool, UNCACHED},
     records::{Block, Slot, charge},
     table::{Engine, Now, Shard, Shared, Shortage, View},
 };
@@ -19,6 +19,8 @@ const EVICTIONS_MAX: usize = 1_024;
 /// The most list entries that are examined per lock acquisition. A list mixes all ranges of the shard, so only a
 /// fraction of them qualify.
 const EXAMINED_MAX: usize = 4_096;
+/// Stored items are not evicted for a member while they take less than this part of the memory limit.
+const STORED_PARTS: u64 = 4;
 
 /// The state of a search for victims: the remaining shortage, the conditions and the remaining effort.
 struct Search<'a> {
@@ -99,10 +101,18 @@ impl Engine {
         LargeInUse::of(info.and_then(|info| info.pool.budget.as_ref()).unwrap_or(&self.shared.total), now)
     }
 
-    /// Applies [`Engine::spares_stored_items`] to a member's shortage. This node's pinned values stand in for the member's.
+    /// Applies [`Engine::spares_stored_items`] to a member's shortage, with this node standing in for the member. The member may pin
+    /// values that this node does not, so stored items are also spared while they are too few to be the cause.
     pub(crate) fn spares_stored_items_for(&self, view: &View, shortage: Shortage) -> bool {
-        let limit = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
-        let spares = |(_, pools): (_, Vec<_>)| self.spares_stored_items(limit.map(|info| &*info.pool), &pools);
+        let limit =
+            shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &*info.pool);
+        let are_few = |pools: &[Arc<Pool>]| {
+            let led_bytes: u64 = pools.iter().map(|pool| pool.bytes_of(UNCACHED)).sum();
+            let led_ranges = view.is_led.iter().filter(|is_led| **is_led).count().max(1) as u64;
+            let max_bytes = limit.and_then(|pool| pool.budget.as_ref()).unwrap_or(&self.shared.total).max_bytes();
+            led_bytes.saturating_mul(view.held_ranges) / led_ranges < max_bytes / STORED_PARTS
+        };
+        let spares = |(_, pools): (_, Vec<_>)| are_few(&pools) || self.spares_stored_items(limit, &pools);
         self.has_tiers() && self.pools_for_shortage(view, shortage.space).is_some_and(spares)
     }
 
