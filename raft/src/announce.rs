@@ -5,10 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    mem,
     sync::Arc,
     time::Duration,
 };
 
+use rand::seq::IteratorRandom;
 use ringhold_model::{
     ClusterId, FeatureLevel,
     wire::{AnnounceReply, AnnounceRequest, Channel, Method},
@@ -22,10 +24,17 @@ use crate::{leasing::now_ms, options::Formation, shared::Shared};
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(800);
 /// The interval between announcements while this node is not ready.
 const UNREADY_INTERVAL: Duration = Duration::from_millis(200);
+/// With more peers than this, a round reaches only some. Each response lists all nodes, so the cost of asking all would grow with the
+/// cube of the cluster's size.
+const ALL_PEERS_MAX: usize = 12;
+/// The number of peers that such a round draws at random.
+const DRAWN_PEERS: usize = 4;
+/// The longest pause between early announcements, in multiples of [`UNREADY_INTERVAL`]. The leader waits 5 s for one.
+const EARLY_PAUSES_MAX: usize = 10;
 
 /// Announces this node to its peers periodically, until cancelled. It announces more often while the node is not ready.
 pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
-    let mut warned = BTreeSet::new();
+    let (mut warned, mut is_first) = (BTreeSet::new(), true);
     loop {
         let pause = if shared.is_ready() { shared.settings.timings.announce } else { UNREADY_INTERVAL };
         tokio::select! {
@@ -34,7 +43,9 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
         }
         if shared.own_address_entry().is_some() {
             let mut foreign = Vec::new();
-            for (address, reply) in announce_to(&shared, &peers(&shared)).await {
+            let all = peers(&shared);
+            let round = if mem::take(&mut is_first) { all } else { choose(all, &essential_peers(&shared)) };
+            for (address, reply) in announce_to(&shared, &round).await {
                 if reply.is_none_or(|reply| [ClusterId(0), shared.me().cluster].contains(&reply.cluster)) {
                     continue;
                 }
@@ -51,14 +62,37 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
     }
 }
 
+/// Returns the peers that every round must reach: the leader and the voters, and those about which this node warns.
+fn essential_peers(shared: &Shared) -> BTreeSet<String> {
+    let status = &shared.published_status().status;
+    let voters = status.voters.iter().chain(&status.leader).filter_map(|node| shared.book.rpc_address(*node));
+    let mut essential: BTreeSet<_> = voters.collect();
+    essential.extend(shared.diagnosis.foreign_peers.lock().iter().cloned());
+    essential.extend(shared.diagnosis.mismatches.lock().keys().cloned());
+    essential
+}
+
+/// Chooses the peers of one round.
+fn choose(all: Vec<String>, essential: &BTreeSet<String>) -> Vec<String> {
+    if all.len() <= ALL_PEERS_MAX {
+        return all;
+    }
+    let (mut chosen, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|address| essential.contains(address));
+    chosen.extend(others.into_iter().choose_multiple(&mut rand::rng(), DRAWN_PEERS));
+    chosen
+}
+
 /// Announces this node to its peers until the future is dropped. A node does that before it runs, so
 /// that no other node takes its place while it reads its disks at a new address.
 pub(crate) async fn announce_early<T>(shared: &Shared, callers: Callers) -> T {
     let request = AnnounceRequest { cluster: shared.me().cluster, me: shared.own_address_entry() };
+    let mut pause = UNREADY_INTERVAL;
     loop {
-        tokio::time::sleep(UNREADY_INTERVAL).await;
-        let mut calls = JoinSet::new();
-        for address in peers(shared) {
+        tokio::time::sleep(pause).await;
+        let (mut calls, all) = (JoinSet::new(), peers(shared));
+        // The voters are not known yet, so a large cluster gets fewer rounds instead of smaller ones.
+        pause = UNREADY_INTERVAL * all.len().div_ceil(ALL_PEERS_MAX).clamp(1, EARLY_PAUSES_MAX) as u32;
+        for address in all {
             let (caller, request) = (callers.to(&address, Channel::Control, None), request.clone());
             calls.spawn(async move {
                 caller.call_encoded(Method::Announce, &request, Deadline::after(RESPONSE_TIMEOUT)).await
@@ -136,4 +170,18 @@ pub(crate) fn peers(shared: &Shared) -> Vec<String> {
     let known = shared.book.list().into_iter().map(|known| known.addresses.rpc);
     let all: BTreeSet<String> = known.chain(configured_addresses(shared).iter().cloned()).collect();
     all.into_iter().filter(|address| !address.is_empty() && *address != shared.addresses.rpc).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_reaches_all_of_a_small_cluster_and_the_essential_peers_of_a_large_one() {
+        let addresses = |count| Vec::from_iter((0..count).map(|number| format!("node-{number}")));
+        let essential = ["node-7", "removed"].map(String::from).into();
+        assert_eq!(choose(addresses(ALL_PEERS_MAX), &essential), addresses(ALL_PEERS_MAX));
+        let round = choose(addresses(100), &essential);
+        assert_eq!((round.len(), round[0].as_str()), (1 + DRAWN_PEERS, "node-7"));
+    }
 }
