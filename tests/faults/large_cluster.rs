@@ -6,8 +6,7 @@ use ringhold_harness::{oracle::options::Options, process::command, wait};
 
 use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
-/// With 40, two cores do not carry the recovery from the loss of a zone.
-const FOUNDERS: usize = 20;
+const FOUNDERS: usize = 40;
 const ADDED: usize = 10;
 const ZONES: usize = 3;
 
@@ -39,7 +38,7 @@ async fn wait_spread(ground: &Ground, nodes: usize) {
 
 #[tokio::test]
 #[ignore = "needs a release build and two idle cores"]
-async fn twenty_nodes_grow_to_thirty_and_lose_their_leader_and_a_zone() {
+async fn forty_nodes_grow_to_fifty_and_lose_their_leader_and_a_zone() {
     let mut since = Instant::now();
     let mut lap = |step: &str| println!("{step}: {:.1?}", std::mem::replace(&mut since, Instant::now()).elapsed());
     let plan = Plan { nodes: FOUNDERS, routers: 1, replicas: 2, proxies: false };
