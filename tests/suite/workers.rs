@@ -7,16 +7,10 @@ use futures_util::future::join_all;
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    direct::{Direct, route},
+    direct::{Direct, peeks},
     wait::{slowly_until, until},
 };
-use ringhold_model::{
-    cluster::ClusterState,
-    config::Backend,
-    ids::RouterId,
-    key::DEFAULT_NAMESPACE,
-    wire::{Action, Method, PointOp, PointRequest},
-};
+use ringhold_model::{cluster::ClusterState, wire::Method};
 use serde_json::json;
 
 const WORKERS: usize = 4;
@@ -44,17 +38,7 @@ async fn requests(cluster: &Cluster) -> [[u64; WORKERS]; 2] {
 
 /// Keeps a worker of the first node busy with reads that cost their sender far less than the node.
 async fn saturate(cluster: &Cluster, state: &ClusterState) {
-    let (direct, (hash, epoch, _)) = (Direct::to(cluster.nodes[0].rpc), route(state, "key"));
-    let request = PointRequest {
-        view: state.applied,
-        namespace: state.namespace_id(DEFAULT_NAMESPACE).expect("the namespace exists"),
-        backend: Backend::Memory,
-        router: RouterId(7),
-        lowest_open: 1,
-        retry: false,
-        any_copy: true,
-        ops: (0..500).map(|_| PointOp { hash, epoch, key: "key", action: Action::Peek }).collect(),
-    };
+    let (direct, request) = (Direct::to(cluster.nodes[0].rpc), peeks(state, "key", true, 500));
     let body = ringhold_model::wire::encode(&request).expect("the request can be encoded");
     let keep_one_in_flight = async || {
         loop {

@@ -118,18 +118,7 @@ impl Direct {
     }
 
     async fn peek(&self, state: &ClusterState, key: &str, any_copy: bool) -> Result<Bytes, CallError> {
-        let (hash, epoch, _) = route(state, key);
-        let request = PointRequest {
-            view: state.applied,
-            namespace: state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace is there"),
-            backend: Backend::Memory,
-            router: RouterId(7),
-            lowest_open: 1,
-            retry: false,
-            any_copy,
-            ops: vec![PointOp { hash, epoch, key, action: Action::Peek }],
-        };
-        self.point(&request).await
+        self.point(&peeks(state, key, any_copy, 1)).await
     }
 
     /// Sends `action` on a key of the default namespace, marked as a retry by the router with the id `router`. Returns
@@ -197,5 +186,20 @@ pub fn placement(state: &ClusterState) -> Placement {
         hash_seed: state.hash_seed,
         namespace: state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace is there"),
         range_bits: state.range_bits,
+    }
+}
+
+/// Creates a request that peeks `count` times at a key of the default namespace.
+pub fn peeks<'a>(state: &ClusterState, key: &'a str, any_copy: bool, count: usize) -> PointRequest<'a> {
+    let (hash, epoch, _) = route(state, key);
+    PointRequest {
+        view: state.applied,
+        namespace: state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace is there"),
+        backend: Backend::Memory,
+        router: RouterId(7),
+        lowest_open: 1,
+        retry: false,
+        any_copy,
+        ops: vec![PointOp { hash, epoch, key, action: Action::Peek }; count],
     }
 }
