@@ -1,6 +1,6 @@
 //! Tests of volumes that fill up, with stored items or with another program's files.
 
-use std::{fs, time::SystemTime};
+use std::fs;
 
 use ringhold_harness::{client::Api, fleet::Fleet, volume::Volume, wait};
 use serde_json::{Value, json};
@@ -92,21 +92,16 @@ async fn a_disk_with_room_only_for_small_rows_fails_over() {
 
 #[tokio::test]
 #[ignore = "needs root"]
-async fn a_node_that_is_full_of_stored_items_regains_its_reserve_after_a_restart() {
-    let (mut fleet, _volumes) = start().await;
-    let (api, mut count) = (fleet.api(), 0);
-    while write_through(&api, count, 500_000).await {
-        count += 1;
-    }
-    let reserves: Vec<_> = fleet.members.iter().map(|member| member.data.join("start.reserve")).collect();
-    for _ in 0..2 {
-        fleet.kill_together(&[0, 1, 2]);
-        let began = SystemTime::now();
-        fleet.start_nodes(&[0, 1, 2]);
-        let is_new = |file: fs::Metadata| file.modified().is_ok_and(|at| at > began);
-        let are_new = async || reserves.iter().all(|file| fs::metadata(file).is_ok_and(is_new)).then_some(());
-        wait::until("new reserves", are_new).await;
-    }
+async fn a_node_that_has_started_on_a_full_disk_regains_its_reserve() {
+    let (mut fleet, volumes) = start().await;
+    let reserve = fleet.members[2].data.join("start.reserve");
+    wait::until("the reserve", async || reserve.exists().then_some(())).await;
+    fleet.kill(&[2]);
+    volumes[2].fill();
+    resume(&mut fleet, &[2]).await;
+    assert!(!reserve.exists());
+    volumes[2].free();
+    wait::until("a new reserve", async || reserve.exists().then_some(())).await;
 }
 
 #[tokio::test]

@@ -328,9 +328,10 @@ async fn values_that_wait_for_a_replicas_disk_evict_no_stored_item() {
     for is_stalled in [false, true] {
         let (fleet, disks) = start_with_stalled_disk(2).await;
         let api = fleet.api();
-        disks[2].set_stalled(is_stalled);
+        disks[2].set_stalled(false);
         api.patch("/api/cache/config", &json!({"max_memory": 1_000_000})).await.ok();
         if is_stalled {
+            disks[2].set_stalled(true);
             set_each(&api, "first", "write_through").await;
             wait::until("the stall", async || fleet.log(2).contains("has taken no write").then_some(())).await;
         }
@@ -340,7 +341,9 @@ async fn values_that_wait_for_a_replicas_disk_evict_no_stored_item() {
             acknowledged(&api, "/api/cache/set", item).await;
         }
         wait_acknowledged(&api, "in-memory", "lru").await;
-        disks[2].set_stalled(false);
+        if is_stalled {
+            disks[2].set_stalled(false);
+        }
         wait_acknowledged(&api, "last", "write_through").await;
         for n in 0..ITEMS {
             assert_eq!(api.value(&format!("k{n}")).await, Some(json!(n)), "{is_stalled}");

@@ -24,8 +24,6 @@ use super::{Persistence, ReadError, Totals};
 /// The free space that a start needs, in bytes. When sled opens the Raft log, it fills up a segment of 8 MiB. The rest
 /// is for the identity file, snapshots and the backends' ledgers.
 const START_BYTES: u64 = 10 << 20;
-/// The free space that the reserve must leave. It is below the floor for stored items, so a full node regains its reserve.
-const RUNNING_BYTES: u64 = 4 << 20;
 
 /// The names that a node's file of saved ranges has while and after it is written.
 #[derive(Clone, Debug)]
@@ -54,9 +52,9 @@ impl Folder {
         &self.folder
     }
 
-    /// Reserves the room for the next start, unless that would leave the running node less than [`RUNNING_BYTES`].
+    /// Reserves the room for the next start, unless that would leave the running node less than as much again.
     pub(crate) fn reserve_room(&self) {
-        if self.has_reserve() || self.free_bytes().is_none_or(|free| free < START_BYTES + RUNNING_BYTES) {
+        if self.has_reserve() || self.free_bytes().is_none_or(|free| free < 2 * START_BYTES) {
             return;
         }
         let allocate = |file| Ok(fallocate(file, FallocateFlags::empty(), 0, START_BYTES)?);
