@@ -98,7 +98,8 @@ async fn a_node_that_has_started_on_a_full_disk_regains_its_reserve() {
     wait::until("the reserve", async || reserve.exists().then_some(())).await;
     fleet.kill(&[2]);
     volumes[2].fill();
-    resume(&mut fleet, &[2]).await;
+    fleet.start_nodes(&[2]);
+    fleet.wait_ready(2).await;
     assert!(!reserve.exists());
     volumes[2].free();
     wait::until("a new reserve", async || reserve.exists().then_some(())).await;
