@@ -9,6 +9,7 @@ use std::{
 
 use ringhold_harness::{
     cluster::{Cluster, Options},
+    direct::route,
     wait,
 };
 use ringhold_node::backend::{DatabaseSettings, Driver, Settings, file::Files};
@@ -74,7 +75,10 @@ async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
 
     fill(&disk);
     degraded(&api, "file").await;
-    for n in 0..60 {
+    // The node's own keys come first, which it refuses without trying its disk.
+    let mut numbers = Vec::from_iter(0..60);
+    numbers.sort_by_key(|n| route(&cluster.state(), &format!("k{n}")).2 != Some(cluster.id(0)));
+    for n in numbers {
         let value = json!(format!("{n} was written while one node had no room on its disk"));
         let item = json!({"key": format!("k{n}"), "value": value, "backend": "file"});
         wait::until("the failover", async || (api.post("/api/cache/set", &item).await.status == 200).then_some(()))

@@ -162,7 +162,8 @@ impl Store {
         }
         let puts = self.put_now(rows, deadline).await;
         self.changes.fetch_add(rows.len() as u64, Relaxed);
-        puts
+        // An open circuit breaker keeps the write from the disk too.
+        puts.inspect_err(|_| drop(self.admit_write()))
     }
 
     /// Records that this disk holds rows, or is about to. Writes its ledger (the record of which rows are valid) if
@@ -382,6 +383,15 @@ impl Store {
             }
             _ => state.refusal().map_or(Ok(()), |refusal| Err(Error::Refused(refusal.clone()))),
         }
+    }
+
+    /// Like [`check_available`](Self::check_available), for a write that is refused otherwise.
+    pub(crate) fn admit_write(&self) -> Result<(), Error> {
+        self.check_available().inspect_err(|_| {
+            if !self.is_shared() {
+                self.disk.note_refused_write();
+            }
+        })
     }
 
     async fn call<T>(&self, name: &'static str, call: CallFuture<'_, T>, deadline: Deadline) -> Result<T, Error> {

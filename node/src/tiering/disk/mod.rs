@@ -76,6 +76,11 @@ impl DiskState {
         Ok(puts)
     }
 
+    /// Records a write that was refused without trying the disk. Test rows then tell whether the disk still fails.
+    pub(super) fn note_refused_write(&self) {
+        self.stall.begin(self.stall.current().map_or(0, |(_, bytes)| bytes)).end(Outcome::Failed);
+    }
+
     /// Returns the bytes that new rows may still take, if that is known.
     pub(super) fn room(&self) -> Option<u64> {
         self.floor.room()

@@ -13,8 +13,9 @@ use crate::tiering::{
 
 impl Serving<'_> {
     pub(super) async fn write_local(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
-        let refusal = self.store.check_available().err().map(|error| fault_of(self.request.backend, error, true));
-        if let Some(fault) = refusal.filter(|_| ops.iter().any(|op| stores(&op.action))) {
+        if ops.iter().any(|op| stores(&op.action))
+            && let Err(fault) = self.store.admit_write().map_err(|error| fault_of(self.request.backend, error, true))
+        {
             return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect();
         }
         let Executed { mut outcomes, commit } = match self.execute_with_values(ops).await {

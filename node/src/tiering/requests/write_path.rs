@@ -115,7 +115,7 @@ impl Serving<'_> {
             return Err(Fault::Overloaded);
         }
         if !self.store.is_shared() {
-            return self.store.check_available().map_err(|error| fault_of(self.store.backend(), error, true));
+            return self.store.admit_write().map_err(|error| fault_of(self.store.backend(), error, true));
         }
         if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
             && !self.engine.is_dirty(self.location(op))
@@ -123,9 +123,7 @@ impl Serving<'_> {
             return Err(Fault::Overloaded);
         }
         let journal = stores.journal.as_ref().ok_or(Fault::Malformed)?;
-        journal
-            .check_available()
-            .map_err(|error| Fault::BackendDown { backend, reason: format!("the journal: {error}") })
+        journal.admit_write().map_err(|error| Fault::BackendDown { backend, reason: format!("the journal: {error}") })
     }
 
     /// Returns whether the key has a row in the backend that a memory-only write would leave behind. The row must be
