@@ -138,14 +138,10 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
     .await;
     set(&api, "memory", json!({"key": "k", "value": 2})).await;
     assert_eq!(item(&api, "memory", "k").await.expect("it is there")["value"], 2);
-    // An invalidation across all backends fails and names the unavailable backend, which the caller can then exclude.
-    let response = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
-    let refused = response.refused(503, "incomplete");
-    assert!(refused["detail"].as_str().is_some_and(|detail| detail.contains("redis")), "{refused}");
     // Retry, because a restarted node fails invalidations for some seconds, while writes from before the restart could
     // still reach the backend.
-    wait::until("memory alone to do it", async || {
-        let response = api.post("/api/cache/invalidate", &json!({"pattern": "other", "backend": "memory"})).await;
+    wait::until("an invalidation without the unused backend", async || {
+        let response = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
         (response.status == 200).then_some(())
     })
     .await;
