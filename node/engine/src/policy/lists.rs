@@ -111,6 +111,11 @@ impl Lists {
         self.policy(pool, slots.get(at).list()).is_some_and(|policy| policy.is_warm(slots, at))
     }
 
+    /// See [`Policy::awaits_read`].
+    pub(crate) fn awaits_read(&self, slots: &Slab, pool: &Pool, at: u32) -> bool {
+        self.policy(pool, slots.get(at).list()).is_some_and(|policy| policy.awaits_read(slots, at))
+    }
+
     /// Prepares an item for a change of its deadline or of its eviction list. `next` is the list that the item will be
     /// in afterwards, and `pool_charge` holds the item's charge before the change. Call [`Lists::renew`] after the
     /// change.

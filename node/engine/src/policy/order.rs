@@ -37,6 +37,11 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
         false
     }
 
+    /// Whether a warmed item must be passed over by an eviction that gives no second chances, although it may be first.
+    fn awaits_read(&self, _slots: &Slab, _at: u32) -> bool {
+        false
+    }
+
     /// Searches for the position of a past `tick`, so that a [`Policy::insert`] of the item takes no search. Each item
     /// that is passed is deducted from `budget`. Returns false if the budget ran out; the next call continues the
     /// search. The default suits a tree, which finds any position quickly.

@@ -17,6 +17,8 @@ use crate::records::Slab;
 
 const USES: u8 = 3;
 const MAIN: u8 = 1 << 2;
+/// Marks a warmed item until it is read, or has used up its second chances.
+const UNREAD: u8 = 1 << 3;
 /// The number of uses in the small queue that promote an item to the main queue.
 const USES_MOVE: u8 = 2;
 
@@ -50,13 +52,17 @@ impl Policy for S3Fifo {
 
     fn warm(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) {
         self.remove(slots, common, at);
-        slots.get_mut(at).set_mark(MAIN | USES);
+        slots.get_mut(at).set_mark(UNREAD | MAIN | USES);
         self.main.push(slots, at, tick);
         common.main_items.fetch_add(1, Relaxed);
     }
 
     fn is_warm(&self, slots: &Slab, at: u32) -> bool {
-        slots.get(at).mark() == MAIN | USES
+        slots.get(at).mark() & !UNREAD == MAIN | USES
+    }
+
+    fn awaits_read(&self, slots: &Slab, at: u32) -> bool {
+        slots.get(at).mark() & UNREAD != 0
     }
 
     fn chain(&self, queue: usize) -> Option<&Chain> {
@@ -117,7 +123,7 @@ impl Policy for S3Fifo {
             return Verdict::Spared;
         }
         if queue == 1 && uses >= 1 {
-            slots.get_mut(at).set_mark(MAIN | (uses - 1));
+            slots.get_mut(at).set_mark(if uses == 1 { MAIN } else { mark - 1 });
             self.main.move_back(slots, at, ticks.fetch_add(1, Relaxed));
             return Verdict::Spared;
         }

@@ -134,13 +134,30 @@ impl Engine {
     /// Evicts the first eligible record of a list, across all shards. Returns the freed items and bytes, or `None` if
     /// no record is eligible.
     fn evict_first_for(&self, filter: &VictimFilter, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
+        let mut has_passed_over = false;
+        self.evict_first_of(filter, (pools, list), Some(&mut has_passed_over), now)
+            .or_else(|| has_passed_over.then(|| self.evict_first_of(filter, (pools, list), None, now))?)
+    }
+
+    /// Makes one search. With `passed_over`, it spares warmed items that await their first read, and notes there that it met some.
+    fn evict_first_of(
+        &self,
+        filter: &VictimFilter,
+        (pools, list): (&[Arc<Pool>], usize),
+        mut passed_over: Option<&mut bool>,
+        now: Now,
+    ) -> Option<(u64, u64)> {
         for together in group_pools(&self.shared, pools, list) {
             let first = |shard| together.iter().map(|pool| pool.first_rank(shard, list)).min();
             let mut shards: Vec<_> = (0..self.shards.len()).filter_map(|shard| Some((first(shard)?, shard))).collect();
             shards.sort_unstable();
             for (_, number) in shards {
                 let mut shard = self.shards[number].lock();
-                let Some(at) = shard.first_victim_for(&self.shared, filter, &together, list) else { continue };
+                let Some(at) =
+                    shard.first_victim_for(&self.shared, filter, (&together, list), passed_over.as_deref_mut())
+                else {
+                    continue;
+                };
                 let at = shard
                     .substitute(pools, at, |other| shard.is_evictable_for(&self.shared, filter, other))
                     .unwrap_or(at);
@@ -207,15 +224,22 @@ impl Shard {
         &self,
         shared: &Shared,
         filter: &VictimFilter,
-        pools: &[Arc<Pool>],
-        list: usize,
+        (pools, list): (&[Arc<Pool>], usize),
+        mut passed_over: Option<&mut bool>,
     ) -> Option<u32> {
         if !self.shares_a_range_with(filter.member) {
             return None;
         }
-        let is_evictable = |at: u32| self.is_evictable_for(shared, filter, at);
+        let mut is_victim = |pool: &Pool, at: u32| match passed_over.as_deref_mut() {
+            _ if !self.is_evictable_for(shared, filter, at) => false,
+            Some(has_passed_over) if self.lists.awaits_read(&self.slots, pool, at) => {
+                *has_passed_over = true;
+                false
+            }
+            _ => true,
+        };
         let first = |pool: &Arc<Pool>| {
-            self.lists.walk(&self.slots, pool, list).take(EXAMINED_MAX).find(|(_, at)| is_evictable(*at))
+            self.lists.walk(&self.slots, pool, list).take(EXAMINED_MAX).find(|(_, at)| is_victim(pool, *at))
         };
         pools.iter().filter_map(first).min().map(|(_, at)| at)
     }
