@@ -281,5 +281,5 @@ async fn a_write_of_many_keys_refuses_a_conditional_header_that_it_would_drop() 
 async fn a_flood_of_tags_in_both_places_is_refused() {
     let (applied, misplaced) = ([vec!["a"; 32_000], vec!["b"]].concat(), vec!["b"; 32_000]);
     let item = json!({"key": "k", "value": 1, "metadata": {"tags": applied}, "tags": misplaced});
-    assert_eq!(shared::api().post("/api/cache/set-batch", &json!(vec![item; 8])).await.status, 422);
+    assert_eq!(shared::api().post("/api/cache/set-batch", &json!(vec![item; 8])).await.ok()["successful_count"], 0);
 }

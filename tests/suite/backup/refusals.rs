@@ -147,8 +147,11 @@ async fn a_needed_backend_that_is_down_before_its_first_use_is_refused_or_skippe
     source.api().post("/api/cache/set", &json!({"key": "r", "value": 2, "backend": "redis"})).await.ok();
     shell.run(&source.api(), "backup saved", 0).await;
     server.kill();
-    let is_degraded = async || (target.api().get("/health").await.json()["status"] == "degraded").then_some(());
-    wait::until("the outage to be noticed", is_degraded).await;
+    wait::until("the outage to be noticed", async || {
+        let checks = target.api().get("/health").await.json()["checks"].take();
+        checks.as_array()?.iter().any(|check| check["name"] == "redis" && check["ok"] == false).then_some(())
+    })
+    .await;
     let said = changes_nothing(&shell, &target, "restore saved --on-conflict replace", 1).await;
     assert_says(&said, &["backend redis, which does not respond"]);
     shell.run(&target.api(), "restore saved --skip-missing-backends", 0).await;
