@@ -53,7 +53,11 @@ async fn full_nodes_admit_warmed_items_under_every_policy() {
         let api = cluster.api().in_namespace(strategy);
         api.patch("/api/cache/config", &json!({"strategy": strategy, "max_items": 600})).await.ok();
         store(&api, "file", "copied", 50).await;
-        store(&api, "memory", "old", 1_000).await;
+        store(&api, "memory", "old", 900).await;
+        // The evictions for a batch can leave room to spare, which single writes fill.
+        for key in &keys("old", 1_000)[900..] {
+            api.set(key, json!(1)).await;
+        }
         for _ in 0..3 {
             api.post("/api/cache/get-batch", &json!(keys("old", 1_000))).await.ok();
         }

@@ -17,7 +17,7 @@ use crate::records::Slab;
 
 const USES: u8 = 3;
 const MAIN: u8 = 1 << 2;
-/// Marks a warmed item until it is read, or has used up its second chances.
+/// Marks a warmed item until it is read.
 const UNREAD: u8 = 1 << 3;
 /// The number of uses in the small queue that promote an item to the main queue.
 const USES_MOVE: u8 = 2;
@@ -123,7 +123,7 @@ impl Policy for S3Fifo {
             return Verdict::Spared;
         }
         if queue == 1 && uses >= 1 {
-            slots.get_mut(at).set_mark(if uses == 1 { MAIN } else { mark - 1 });
+            slots.get_mut(at).set_mark(mark - 1);
             self.main.move_back(slots, at, ticks.fetch_add(1, Relaxed));
             return Verdict::Spared;
         }

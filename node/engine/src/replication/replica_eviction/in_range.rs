@@ -182,6 +182,7 @@ impl Shard {
                         && search.only.is_none_or(|only| only == slot.space)
                         && !self.is_cleared(slot)
                         && !self.is_spared(shared, slot, search.spares_stored)
+                        && !self.lists.awaits_read(&self.slots, pool, at)
                         && !search.large.covers(shared, slot)
                     {
                         items = items.saturating_sub(charge::items(slot.block()));
