@@ -58,9 +58,12 @@ pub(super) async fn inspect(
     for &backend in Backend::ALL {
         let is_down = match importance(backend) {
             _ if backend == Backend::Memory => false,
-            // A listing does not ask a backend that was never used.
-            _ if needed.contains(&backend) && state.unused_backends.contains(&backend) => {
-                !source::becomes_healthy(api, backend).await?
+            // A listing does not ask a server that was never used. The health of the other backends may concern just one node's disk.
+            _ if needed.contains(&backend)
+                && matches!(backend, Backend::Redis | Backend::Memcached)
+                && !source::becomes_healthy(api, backend).await? =>
+            {
+                true
             }
             Importance::Required => false,
             Importance::Wanted => source::count(api, &Space::of_default(backend)).await.is_err(),
