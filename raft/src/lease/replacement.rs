@@ -35,9 +35,13 @@ pub(crate) fn check_replacement(
     if leases.may_hold(node) {
         return refuse("may still be running");
     }
+    // A lease outlasts its node, so another member counts only if it has renewed its own since then.
+    let is_outlived_by = |other: NodeId| {
+        leases.stays(other) && leases.down_ms(node).is_none_or(|down_ms| leases.nodes[&other].since_ms <= down_ms)
+    };
     let is_endangered = |record: &&RangeRecord| {
         record.in_sync.iter().any(|member| member.node == node)
-            && !record.in_sync.iter().any(|member| leases.holds(member.node))
+            && !record.in_sync.iter().any(|member| is_outlived_by(member.node))
     };
     let most_members = state.ranges.iter().filter(is_endangered).map(|record| record.in_sync.len()).max();
     match most_members {

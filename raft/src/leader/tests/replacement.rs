@@ -26,3 +26,15 @@ fn a_matching_address_destroys_no_replica_that_may_be_the_last() {
         assert_eq!(check_replacement(replacement, &world.leases, &world.state).is_ok(), is_replaced, "{name}");
     }
 }
+
+#[test]
+fn a_replica_that_is_stopping_or_may_have_died_too_allows_no_replacement() {
+    for (is_stopping, since_ms, is_replaced) in [(false, 100, true), (true, 100, false), (false, 101, false)] {
+        let mut world = World::of(3, "12>12");
+        world.dies(1, 100);
+        let other = world.standing(2);
+        (other.is_stopping, other.since_ms) = (is_stopping, since_ms);
+        let replacement = Replacement { node: NodeId(1), has_moved: false, waited_ms: 0 };
+        assert_eq!(check_replacement(replacement, &world.leases, &world.state).is_ok(), is_replaced);
+    }
+}
