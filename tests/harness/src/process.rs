@@ -180,7 +180,7 @@ const PORTS: u16 = 20_000;
 /// same address, and concurrent test processes start at different offsets in the port range.
 pub fn free_address() -> SocketAddr {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let begin = (std::process::id() % 997) as u16 * 20;
+    let begin = (std::process::id().wrapping_mul(7_919) % u32::from(PORTS)) as u16;
     loop {
         let step = TAKEN.fetch_add(1, Ordering::Relaxed);
         let port = PORT_FIRST + begin.wrapping_add(step) % PORTS;
