@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration
 
 use ringhold_model::{
     FeatureLevel, NodeId, RangeId,
-    cluster::{ClusterState, Command, Maintenance, RangeRecord, SavedRanges},
+    cluster::{ClusterState, Command, Maintenance, NodeState, RangeRecord, SavedRanges},
     fail_point::FailPoint,
     wire::{Fault, Method},
 };
@@ -23,6 +23,9 @@ use crate::{
 
 /// The time that running members get to renew their leases before the node concludes that they are down.
 const RENEWALS_MAX: Duration = Duration::from_secs(2);
+
+/// The time by which a node with an outdated store waits longer than the one with the next lower id. It exceeds a commit.
+const STAGGER: Duration = Duration::from_millis(500);
 
 /// The timeout for turning maintenance mode on.
 const PROPOSAL_MAX: Duration = Duration::from_secs(5);
@@ -59,7 +62,7 @@ impl RowsGate {
         let unserved = unsaved_ranges(shared, &state, me).filter(|(_, record)| !presence.is_served(record));
         let needed = unserved.map(|(range, _)| range).chain(state.standby_ranges(me).map(|(range, _)| range)).collect();
         let checked = check(&state, &needed);
-        self.can_restore = checked.is_ok() && !self.defers_to_others(shared, &state);
+        self.can_restore = checked.is_ok() && !self.defers_to_others(shared, &state, me);
         if let Err(reason) = checked {
             if is_settled {
                 refuse(shared, reason).await;
@@ -89,9 +92,13 @@ impl RowsGate {
     /// Returns whether this node has doubtful rows, and so must not be a range's last member (rule R9). The others then wait for
     /// it as if it were absent, and it starts first. That ends after `reset_after_s`, because they may be doubtful or gone too.
     /// An outdated store waits twice as long, so that it loses to one that is only damaged.
-    fn defers_to_others(&mut self, shared: &Shared, state: &ClusterState) -> bool {
-        let factor = if shared.has_outdated_store.load(Relaxed) { 2 } else { 1 };
-        let timeout = Duration::from_secs(state.settings.reset_after_s.into()) * factor;
+    fn defers_to_others(&mut self, shared: &Shared, state: &ClusterState, me: NodeId) -> bool {
+        let mut timeout = Duration::from_secs(state.settings.reset_after_s.into());
+        if shared.has_outdated_store.load(Relaxed) {
+            // Two such nodes must not start at once, or each would give up its saved ranges for the other.
+            timeout = timeout * 2
+                + STAGGER * state.nodes.range(..me).filter(|(_, node)| node.state != NodeState::Gone).count() as u32;
+        }
         let has_ended = self.doubt_ends.get_or_insert_with(|| Deadline::after(timeout)).has_passed();
         shared.doubts_rows.load(Relaxed) && (!has_ended || state.maintenance.is_some())
     }
