@@ -24,6 +24,12 @@ impl Tiering {
         if discards_unreadable {
             sealed = Vec::new();
         }
+        // An outdated store is not recorded as damaged, because it may only be unmounted.
+        for store in self.stores.disks().filter(|store| progress.was_damaged(self.stores.name(store))) {
+            store.disk.note_missing_row();
+        }
+        progress.note_damage(&self.stores);
+        progress.record().await;
         let mut uncopied = None;
         for disk in &leftovers {
             let Some(store) = self.stores.disks().find(|store| Some(self.stores.name(store)) == disk.outdated) else {
@@ -38,11 +44,6 @@ impl Tiering {
                 uncopied = missing_room(store).await.map(|bytes| (name, bytes)).or(uncopied);
             }
         }
-        for store in self.stores.disks().filter(|store| progress.was_damaged(self.stores.name(store))) {
-            store.disk.note_missing_row();
-        }
-        progress.note_damage(&self.stores);
-        progress.record().await;
         for name in
             self.stores.disks().filter(|store| store.driver().damaged() > 0).map(|store| self.stores.name(store))
         {
