@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, server::Server, wait};
+use ringhold_harness::{client::Api, disk::Disk, fleet::Fleet, resp::Client, server::Server, wait};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::time::timeout;
@@ -91,7 +91,7 @@ async fn keeps_the_promises(store: &str, flag: [&str; 2], slow_path: &str) {
     writes_wait_again_when_only_a_replica_lags(&rig, Disk::set_stalled).await;
     removals_wait_for_the_disks(&rig).await;
     a_crash_of_all_loses_at_most_a_second(&mut rig).await;
-    for key in ["deleted", "invalidated"] {
+    for key in ["deleted", "invalidated", "expired"] {
         assert_eq!(rig.value(key).await, Value::Null, "{key}");
     }
     assert_eq!(rig.value("retagged").await, "new");
@@ -131,6 +131,10 @@ async fn removals_wait_for_the_disks(rig: &Rig) {
         };
         rig.waits_for_the_disks(key, removal).await;
     }
+    api.set("expired", json!("old")).await;
+    rig.wait_synced().await;
+    let mut redis = Client::connect(rig.fleet.routers()[0].redis()).await;
+    rig.waits_for_the_disks("expired", async { redis.call("SET expired new EXAT 1").await.into() }).await;
 }
 
 /// Each key is overwritten faster than its rows can be written.
@@ -192,7 +196,7 @@ impl Rig {
             member.environment.push(("ONLY_PATHS_WITH".into(), slow_path.into()));
         }
         fleet.start_nodes(&ALL);
-        fleet.start_router_with(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "20000")]).await;
+        fleet.start_router_with(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "20000"), ("RINGHOLD_REDIS_PORT", "0")]).await;
         fleet.wait_healthy().await;
         fleet.wait_settled().await;
         let (api, mut keys) = (fleet.api(), fleet.keys_by_owner(2).await);

@@ -21,8 +21,10 @@ impl Serving<'_> {
             return false;
         }
         let written = ops.iter().zip(outcomes).filter(|(_, outcome)| has_row(outcome));
-        let locations: Vec<_> = written.map(|(op, _)| self.location(op)).collect();
+        let locations: Vec<_> = written.clone().map(|(op, _)| self.location(op)).collect();
         !locations.is_empty()
+            // A write with an expiry time in the past is a removal.
+            && written.into_iter().all(|(op, _)| self.is_in_tiers(op).is_some())
             && locations.iter().all(|location| self.engine.leads_with_replica(*location))
             && self.tiering.unsynced(self.request.backend).lock().admit(&locations, base.clock.now().mono_ms)
     }
