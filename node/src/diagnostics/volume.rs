@@ -25,7 +25,8 @@ pub(crate) struct Usage {
 }
 
 impl Volume {
-    /// Periodically reserves the room for the next start, measures the volume, and tells the control plane whether it is full. Never returns.
+    /// Periodically reserves the room for the next start, measures the volume, and tells the control plane whether it is
+    /// full. Never returns.
     pub(crate) async fn watch<T>(&self, folder: &Folder, base: &Base) -> T {
         loop {
             let folder = folder.clone();

@@ -24,7 +24,8 @@ impl Tiering {
         if discards_unreadable {
             sealed = Vec::new();
         }
-        // An outdated store is not recorded as damaged, because it may only be unmounted.
+        // Earlier damage counts until it is repaired. It is recorded before the outdated stores are marked, because those may
+        // only be unmounted.
         for store in self.stores.disks().filter(|store| progress.was_damaged(self.stores.name(store))) {
             store.disk.note_missing_row();
         }
