@@ -64,7 +64,8 @@ impl Engine {
         for (pool, items, bytes) in shard.parts.iter().flat_map(|part| &part.chunk_room.pools) {
             recount.add_to_pool(pool, (*items, *bytes));
         }
-        for reserved in shard.holds.iter().filter_map(|(_, hold)| hold.reserved.as_ref()) {
+        let held = shard.holds.iter().filter_map(|(_, hold)| hold.reserved.as_ref());
+        for reserved in held.chain(shard.holds.overwrites.values()) {
             recount.add_to_pool(&reserved.pool, (reserved.items, reserved.bytes));
             reserved
                 .allowance

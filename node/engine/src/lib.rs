@@ -57,6 +57,8 @@ mod walks;
 mod tests;
 
 #[doc(hidden)]
+pub use self::operations::overwrite::Overwrite;
+#[doc(hidden)]
 pub use self::records::kept_bytes;
 #[doc(hidden)]
 pub use self::replication::range_status;

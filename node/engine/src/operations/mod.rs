@@ -14,7 +14,7 @@
 //! Reading order: `point` and `slices` (the entry points), `work`, `actions`, `reads`, the three shared steps above, then
 //! the direct writes `write`, `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the
 //! record instead: `stage`, `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a
-//! write to an external backend.
+//! write to an external backend, and `overwrite` reserves the room for a write that first removes a row there.
 
 mod actions;
 mod admission;
@@ -33,6 +33,7 @@ mod keyspace;
 mod lookups;
 mod members;
 mod naming;
+pub(super) mod overwrite;
 pub(super) mod point;
 pub(super) mod prepare;
 mod reads;

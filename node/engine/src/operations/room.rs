@@ -104,6 +104,10 @@ impl Engine {
         if keys > 0 && shard.slots.is_full() {
             return Err(Fault::Overloaded);
         }
+        if !shard.holds.overwrites.is_empty() && growth.needs_quota && self.take_overwrite(context, shard, hash, growth)
+        {
+            return Ok(Ok(()));
+        }
         let has_peers = shard.parts[shard.part_index(&self.shared, hash)].range.has_peers();
         // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
         // since.

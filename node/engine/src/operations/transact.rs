@@ -271,11 +271,8 @@ impl Engine {
         let is_unchanged = existing.map(|at| shard.slots.get(at).block().version()) == staged.base;
         let growth = self.staged_growth(shard, &staged, existing);
         let pool = growth.pool(shard.space(shared, context.info));
-        let covers = |reserved: &Reservation| {
-            Arc::ptr_eq(&reserved.pool, pool) && reserved.items >= growth.items && reserved.bytes >= growth.bytes
-        };
         match reserved {
-            Some(reserved) if is_unchanged && covers(&reserved) => {
+            Some(reserved) if is_unchanged && reserved.covers(pool, growth.items, growth.bytes) => {
                 reserved.release_but(&shared.total, growth.items, growth.bytes)
             }
             reserved => {

@@ -35,6 +35,8 @@ pub(crate) struct Holds {
     counts: BTreeMap<u16, usize>,
     /// Ranges that are about to be handed over, by their index in the shard, with the time until which they grant no holds.
     pub closed: BTreeMap<usize, u64>,
+    /// By key hash, the room that is reserved for writes that are removing their keys' rows.
+    pub overwrites: BTreeMap<u64, Reservation>,
     last_turn: u64,
 }
 
@@ -77,6 +79,11 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
+    /// Returns whether this is enough for a record that needs these items and bytes in `pool`.
+    pub(crate) fn covers(&self, pool: &Arc<Pool>, items: u64, bytes: u64) -> bool {
+        Arc::ptr_eq(&self.pool, pool) && self.items >= items && self.bytes >= bytes
+    }
+
     /// Releases the reservation, except for the `items` and `bytes` that a record is about to use. The quota's part is
     /// released in full, because inserting the record counts it again.
     pub(crate) fn release_but(self, total: &Budget, items: u64, bytes: u64) {
@@ -133,10 +140,11 @@ impl Entry {
 }
 
 impl Holds {
-    /// Returns whether a key with this hash has a hold, even an expired one.
+    /// Returns whether a key with this hash has a hold, even an expired one, or room for an overwrite.
     #[inline]
     pub(crate) fn has(&self, hash: u64) -> bool {
-        !self.keys.is_empty() && self.get(hash).is_some()
+        (!self.keys.is_empty() && self.get(hash).is_some())
+            || (!self.overwrites.is_empty() && self.overwrites.contains_key(&hash))
     }
 
     /// Returns whether any key in this interval of hashes has a hold.

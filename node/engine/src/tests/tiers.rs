@@ -402,3 +402,28 @@ fn a_lack_of_items_removes_no_item_that_has_no_value() {
     rig.engine.evict_for(&rig.engine.view.load(), Shortage { space: None, items: 4, bytes: 0 }, rig.now);
     assert!(keys.iter().all(|key| item(&rig, key).is_some_and(|item| item.block.is_uncached())));
 }
+
+#[test]
+fn the_room_that_is_reserved_for_an_overwrite_is_kept_for_it() {
+    // The stored item's value has left memory, or is the only one there that can be evicted.
+    for is_cached in [false, true] {
+        let mut rig = Rig::new(CacheConfig { max_items: 2, ..unlimited() });
+        rig.put("stored", written(1).as_bytes());
+        if !is_cached {
+            rig.put("a", b"1");
+        }
+        rig.put("pending", unwritten(2).as_bytes());
+        assert_eq!(cached(&rig, &["stored".into()]).len(), usize::from(is_cached));
+        let (value, [first, second]) = (unwritten(3), [rig.next(), rig.next()]);
+        let op = rig.op("stored", Action::Set { n: first, record: New::value(b"2").record() });
+        let other = rig.op("other", Action::Set { n: second, record: New::value(value.as_bytes()).record() });
+        let reserve = || rig.engine.reserve_overwrite(&rig.request(op.clone(), false, 1), &op, None, rig.now).unwrap();
+        drop(reserve());
+        assert_eq!(rig.engine.shared.total.items(), 1 + u64::from(is_cached), "unused room is released");
+        let _reserved = reserve();
+        assert_eq!(rig.engine.accounting_mismatches(), [""; 0]);
+        assert!(matches!(rig.send(other, false, 1), Outcome::Failed(Fault::Overloaded)));
+        assert!(matches!(rig.send(op.clone(), false, 1), Outcome::Stored { .. }));
+        assert_eq!((rig.peek("stored"), rig.engine.shared.total.items()), (Some(b"2".to_vec()), 2));
+    }
+}

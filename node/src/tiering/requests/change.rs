@@ -56,7 +56,11 @@ impl Serving<'_> {
             value = new;
         }
         let kept = self.put_rows(rows, &mut outcomes).await;
-        let removed = if write_path == WritePath::Memory && self.leaves_row(op) { vec![0] } else { Vec::new() };
+        let (removed, _reserved) = if write_path == WritePath::Memory && self.leaves_row(op) {
+            (vec![0], self.reserve_overwrite(op, former.as_ref()).map_err(Outcome::Failed)?)
+        } else {
+            (Vec::new(), None)
+        };
         let removed = self.remove_first((std::slice::from_ref(op), write_path), &[stamp], removed, &mut outcomes).await;
         if outcomes[0].is_none() {
             let (form, value) = write_path.kept(stamp, &value);

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use ringhold_backends::{Home, Maker, Put, Row, RowKey, Stamp, WriteKind, row::body_of};
-use ringhold_engine::{Outcome, Prepared, RecordLocation};
+use ringhold_engine::{Item, Outcome, Overwrite, Prepared, RecordLocation};
 use ringhold_model::{
     MembershipId, RouterId, Version,
     wire::{Action, Fault, NewRecord, PointOp, Ttl},
@@ -33,7 +33,7 @@ impl Serving<'_> {
             ops.iter().zip(&stamps).map(|(op, stamp)| staged(op, *stamp, write_path)).collect();
         let prepared = self.engine.prepare(&self.request_with(staged.clone()), self.tiering.base.clock.now());
         let mut outcomes: Vec<Option<Outcome>> = ops.iter().map(|_| None).collect();
-        let (mut rows, mut removals) = (Vec::new(), Vec::new());
+        let (mut rows, mut removals, mut reserved) = (Vec::new(), Vec::new(), Vec::new());
         for (at, prepared) in prepared.into_iter().enumerate() {
             match (prepared, &ops[at].action) {
                 (Prepared::Told(outcome), _) => outcomes[at] = Some(outcome),
@@ -54,7 +54,15 @@ impl Serving<'_> {
                     }
                 }
                 (Prepared::Go(_), _) if write_path == WritePath::Memory && !self.leaves_row(&ops[at]) => {}
-                (Prepared::Go(_), _) => removals.push(at),
+                (Prepared::Go(_), _) => match self.reserve_overwrite(&ops[at], None) {
+                    Ok(room) => {
+                        reserved.extend(room);
+                        removals.push(at);
+                    }
+                    // This request has taken the room itself, so the router must not give up on the rest.
+                    Err(Fault::Overloaded) if !reserved.is_empty() => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
+                    Err(fault) => outcomes[at] = Some(Outcome::Failed(fault)),
+                },
                 (Prepared::Known, _) => {}
             }
         }
@@ -72,6 +80,18 @@ impl Serving<'_> {
         removed.into_iter().for_each(|at| after_removal(&mut outcomes[at]));
         self.clean_up((ops, write_path), &stamps, &kept, &mut outcomes).await;
         outcomes.into_iter().map(|outcome| outcome.unwrap_or(Outcome::Failed(Fault::Unknown))).collect()
+    }
+
+    /// Reserves the room for a write whose key's row is removed first, if the write stores a value over a stored item.
+    pub(super) fn reserve_overwrite(
+        &self,
+        op: &PointOp<'_>,
+        former: Option<&Item>,
+    ) -> Result<Option<Overwrite<'_>>, Fault> {
+        if !matches!(op.action, Action::Set { .. } | Action::Swap { .. }) || self.is_in_tiers(op) != Some(true) {
+            return Ok(None);
+        }
+        self.engine.reserve_overwrite(self.request, op, former, self.tiering.base.clock.now()).map(Some)
     }
 
     /// Removes rows before the engine removes their records, so that a restart of all nodes cannot restore the items.
