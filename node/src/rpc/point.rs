@@ -11,7 +11,7 @@ use ringhold_model::{
     key::OWN_NAMESPACE,
     wire::{Action, Fault, Method, PointOp, PointOptions, PointRequest, Step, decode},
 };
-use ringhold_rpc::{Call, Handled, fair::Share};
+use ringhold_rpc::{Call, Handled, fair::Share, overload::DELAYED_AFTER};
 use tokio::time::Instant;
 
 use super::{response, shedding};
@@ -111,6 +111,9 @@ async fn queued(node: Arc<Node>, body: Bytes, job: Job, terms: Terms) -> Result<
     let (remaining, options) = (terms.deadline.remaining(), terms.options);
     let turn = if options.may_shed { share.turn_within(remaining, options.clients_hang_up) } else { share.turn(false) };
     if tokio::time::timeout(remaining.saturating_sub(RESPONSE_TIME), turn).await == Ok(Ok(())) {
+        if job.start.elapsed() >= DELAYED_AFTER {
+            shedding::count_delayed(&node, &body);
+        }
         return share.measure(serve(node, body, job, terms)).await;
     }
     shedding::count_for_worker(&node, &body);

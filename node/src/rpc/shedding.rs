@@ -31,6 +31,14 @@ pub(super) fn count_for_worker(node: &Node, body: &[u8]) {
     }
 }
 
+/// Counts the operations of an encoded request that has waited long for a worker.
+#[cold]
+pub(super) fn count_delayed(node: &Node, body: &[u8]) {
+    if let Ok((request, _)) = PointRequest::read_next(body) {
+        node.base.overload.count_delayed_keys(request.ops.iter().map(|op| op.hash));
+    }
+}
+
 /// Returns whether a request of `bytes` is shed, because one of its writes would wait too long for the link to a replica.
 #[cold]
 pub(super) fn sheds_for_replica(node: &Node, (request, bytes): (&PointRequest<'_>, usize), terms: Terms) -> bool {

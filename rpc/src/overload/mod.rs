@@ -19,7 +19,7 @@ pub use gauge::{DEFAULT_TIMEOUT, Gauge, SHED_AFTER};
 pub use hang_ups::HangUps;
 pub use link_queue::Queueing;
 pub(crate) use link_queue::{LinkQueue, Next, Waiter};
-pub use report::{Limit, Report};
+pub use report::{DELAYED_AFTER, Limit, Report};
 pub use throughput::Throughput;
 
 /// A request below this size, such as a read or a delete, hardly fills a link. It is not held back for replication.

@@ -5,7 +5,7 @@ use std::{mem, sync::atomic::Ordering::Relaxed};
 use ringhold_rpc::{
     cpu_part_ns,
     fair::{Share, now_ns},
-    overload::Limit,
+    overload::{DELAYED_AFTER, Limit},
 };
 
 use super::meter::{Shedding, count_shed, with_meter};
@@ -33,6 +33,7 @@ fn queue(shedding: Shedding) -> Option<Share> {
 pub async fn turn() {
     if let Some(share) = queue(Shedding::FullLinks) {
         let _ = share.turn(false).await;
+        count_delay();
     }
 }
 
@@ -47,9 +48,19 @@ pub async fn admit(nodes_may_shed: bool) -> Result<(), Failure> {
     let patience = with_meter(|meter| (meter.holder.usage.request_timeout(), meter.clients_hang_up()));
     let (timeout, clients_hang_up) = patience.unwrap_or_default();
     if share.turn_within(timeout, clients_hang_up).await.is_ok() {
+        count_delay();
         return Ok(());
     }
     Err(Box::pin(refuse()).await)
+}
+
+/// Counts the current request as delayed if it has waited long for the turn that it has just got.
+fn count_delay() {
+    with_meter(|meter| {
+        if u128::from(meter.since_ns.saturating_sub(meter.asked_ns)) >= DELAYED_AFTER.as_nanos() {
+            meter.holder.usage.overload().count_delayed(Limit::RouterCpu, 1);
+        }
+    });
 }
 
 /// Waits until the worker has time for a refusal. Each refusal frees its client to send the next request, so unlimited
