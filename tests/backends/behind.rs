@@ -313,6 +313,47 @@ async fn a_backend_without_room_gets_all_when_it_has_room_again() {
 
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn an_overwrite_in_memory_that_finds_no_room_leaves_the_stored_item() {
+    let server = Server::redis().await;
+    let cluster = behind(1, server.settings.clone(), Backend::Redis).await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"max_items": 2})).await.ok();
+    set(&api, "memory", json!({"key": "stored", "value": "old"})).await;
+    written(&api).await;
+    // A full Redis still deletes rows. Two pending writes then take all of the node's room.
+    assert_eq!(server.ask("CONFIG SET maxmemory 1\r\n").as_deref(), Some("+OK\r\n"));
+    for key in ["a", "b"] {
+        set(&api, "memory", json!({"key": key, "value": 1})).await;
+    }
+    let swap = json!({"value": "new", "strategy": "lru"});
+    for (path, body) in [("getset/stored", &swap), ("set", &json!({"key": "stored", "value": 2, "strategy": "lru"}))] {
+        let refused = api.post(&format!("/api/cache/{path}"), body).await;
+        assert_eq!(there(&server, "stored"), Some(json!("old")), "{path}");
+        assert_eq!((refused.status, &refused.json()["outcome"]), (503, &json!("not_applied")), "{}", refused.text);
+    }
+    server.ask("CONFIG SET maxmemory 0\r\n");
+    written(&api).await;
+    assert_eq!(api.post("/api/cache/getset/stored", &swap).await.ok()["cache_item"]["value"], "old");
+    assert_eq!(there(&server, "stored"), None);
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn a_batch_may_overwrite_more_stored_items_in_memory_than_fit_there() {
+    let server = Server::redis().await;
+    let cluster = behind(2, server.settings.clone(), Backend::Redis).await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"max_items": 10})).await.ok();
+    for strategy in ["write_through", "lru"] {
+        let items: Vec<_> =
+            (0..200).map(|n| json!({"key": format!("k{n}"), "value": n, "strategy": strategy})).collect();
+        let stored = api.post("/api/cache/set-batch", &json!(items)).await.ok();
+        assert_eq!(stored["successful_count"], 200, "{strategy}: {stored}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn when_too_much_waits_writes_are_refused_until_the_backend_is_back() {
     let server = Server::redis().await;
     let cluster = behind(1, Settings { behind_max: 10, ..server.settings.clone() }, Backend::Redis).await;
