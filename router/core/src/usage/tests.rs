@@ -4,7 +4,11 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use ringhold_rpc::{Deadline, fair::Share, thread_cpu_time};
+use ringhold_rpc::{
+    Deadline,
+    fair::{Share, worker_runtime},
+    thread_cpu_time,
+};
 
 use super::{reservation::Holder, *};
 use crate::{identity::Caller, view::ViewCell};
@@ -232,4 +236,28 @@ async fn clients_count_as_hanging_up_only_if_most_slow_requests_were_given_up() 
     assert!(!verdict(20, 1, 100, false).await, "they wait");
     assert!(!verdict(20, 1, 10, true).await, "they only close their side after the request");
     assert!(!verdict(1, 100, 100, true).await, "one pipeline is one client");
+}
+
+#[test]
+fn a_standing_queue_is_reported_although_nothing_is_refused() {
+    /// The time for which each request keeps the worker from all others.
+    const WORK: Duration = Duration::from_millis(100);
+    let usage = usage();
+    let client = async |usage: Arc<Usage>| {
+        for _ in (0..10).take_while(|_| usage.overload().warnings().is_empty()) {
+            admit(true).await.expect("the wait is within the timeout");
+            std::thread::sleep(WORK);
+        }
+    };
+    let runtime = worker_runtime(tokio::runtime::Builder::new_current_thread().enable_time()).unwrap();
+    let clients =
+        (0..15).map(|_| usage.clone()).map(|usage| async move { usage.meter(None, client(usage.clone())).await });
+    for ended in runtime.block_on(join_all(clients.map(|client| runtime.spawn(client)))) {
+        ended.unwrap();
+    }
+    let warnings = usage.overload().warnings();
+    assert!(
+        matches!(&warnings[..], [text] if text.contains("wait for a second") && text.contains("add routers")),
+        "{warnings:?}"
+    );
 }
