@@ -65,7 +65,10 @@ impl Engine {
             recount.add_to_pool(pool, (*items, *bytes));
         }
         let held = shard.holds.iter().filter_map(|(_, hold)| hold.reserved.as_ref());
-        for reserved in held.chain(shard.holds.overwrites.values()) {
+        for overwrite in shard.holds.overwrites.values() {
+            overwrite.allowance.iter().for_each(|allowance| recount.add(&allowance.led, (0, overwrite.room.bytes)));
+        }
+        for reserved in held.chain(shard.holds.overwrites.values().map(|overwrite| &overwrite.room)) {
             recount.add_to_pool(&reserved.pool, (reserved.items, reserved.bytes));
             reserved
                 .allowance

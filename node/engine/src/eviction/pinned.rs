@@ -77,7 +77,8 @@ impl Engine {
 
     /// Returns the pinned bytes that count against a pool's own limit or, with `None`, against the node's.
     pub(super) fn pinned_within(&self, view: &View, limit: Option<&Pool>) -> u64 {
-        self.pinned_bytes(counts_against(view, limit))
+        let overwriting = limit.map_or(&self.shared.overwriting, |pool| &pool.overwriting);
+        self.pinned_bytes(counts_against(view, limit)) + overwriting.bytes()
     }
 
     fn pinned_bytes(&self, is_selected: impl Fn((NamespaceId, Backend)) -> bool) -> u64 {

@@ -49,10 +49,12 @@ impl Engine {
     ) -> Result<Option<Outcome>, Fault> {
         let (at, now_ms) = (context.check_serves(self, shard, op)?, context.now.mono_ms);
         let part = &mut shard.parts[at];
+        // A write whose key's row is gone was admitted before the removal, and a refusal now would lose the item.
+        let is_overwrite = || shard.holds.overwrites.contains_key(&(op.hash, context.info.number));
         match part.range.operations.admit(id, context.lowest_open, now_ms) {
             Admission::New if context.retry && now_ms < part.unsure_until_ms => return Err(Fault::Unknown),
             Admission::New => {}
-            Admission::Refused(Fault::Overloaded) if source == WriteSource::Commit => {}
+            Admission::Refused(Fault::Overloaded) if source == WriteSource::Commit || is_overwrite() => {}
             Admission::Refused(Fault::Overloaded) => return Err(Fault::Busy),
             Admission::Refused(fault) => return Err(fault),
             Admission::Known(result) => {
@@ -65,7 +67,7 @@ impl Engine {
             return Ok(None);
         }
         context.check_replicas(&part.range)?;
-        if !part.range.has_room() {
+        if !part.range.has_room() && !is_overwrite() {
             part.range.want();
             return Err(Fault::Busy);
         }

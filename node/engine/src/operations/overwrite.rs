@@ -7,7 +7,14 @@ use ringhold_model::{
 };
 
 use super::{context::RequestContext, draft::Derived, room::Growth};
-use crate::table::{Engine, Item, Now, Outcome, Reservation, Shard};
+use crate::{
+    policy::Pool,
+    records::Budget,
+    table::{Engine, Item, Now, Outcome, Reservation, ReservedOverwrite, Shard},
+};
+
+/// The part of a limit that overwrites may pin at once, as a divisor. One overwrite per pool is always allowed.
+const SHARE_DIVISOR: u64 = 4;
 
 /// The room that is reserved for the next write to a key. The key's record is not evicted meanwhile. Dropping this
 /// releases the room, unless the write has used it.
@@ -15,7 +22,8 @@ use crate::table::{Engine, Item, Now, Outcome, Reservation, Shard};
 #[must_use = "the room is released when this is dropped"]
 pub struct Overwrite<'a> {
     engine: &'a Engine,
-    hash: u64,
+    /// The key's hash and its space's number.
+    place: (u64, u16),
 }
 
 impl Engine {
@@ -23,7 +31,8 @@ impl Engine {
     /// returns. The caller must hold the key's lock until it drops the result.
     ///
     /// # Errors
-    /// The fault with which [`Engine::execute`] would refuse the write for lack of room.
+    /// The fault with which [`Engine::execute`] would refuse the write for lack of room, or `Busy` if too many overwrites
+    /// are in progress.
     #[doc(hidden)]
     pub fn reserve_overwrite(
         &self,
@@ -37,13 +46,15 @@ impl Engine {
         let info = view.space(request.namespace, request.backend).ok_or(Fault::UnknownNamespace)?;
         let context = RequestContext::of(request, &view, info, now);
         let draft = self.draft(&context, op, record, Derived::None)?;
+        let place = (op.hash, info.number);
+        self.check_overwriting(&info.pool, draft.charge)?;
         self.with_room(&context, op, |margin| {
             let mut shard = self.shard_of(op.hash).lock();
             let current = shard.find_for_write(&self.shared, info, (op.hash, op.key.as_bytes()), now);
             let current = current.map(|at| shard.slots.get(at));
-            if let (Some(item), Some(slot)) = (former, current) {
-                let (id, charge) = (OpId { router: context.router, n: *n }, (self.shared.charge)(slot.block()));
-                let replies = &self.shared.stored_replies;
+            let charge = current.map_or(0, |slot| (self.shared.charge)(slot.block()));
+            if let Some(item) = former {
+                let (id, replies) = (OpId { router: context.router, n: *n }, &self.shared.stored_replies);
                 replies.keep(id, context.lowest_open, info.namespace, item.clone(), charge, now.mono_ms)?;
             }
             let growth = self.growth(current, Some((&draft.block, draft.charge)));
@@ -51,15 +62,28 @@ impl Engine {
                 return Ok(Err(shortfall));
             }
             let space = shard.space(&self.shared, info);
-            let (pool, allowance) = (growth.pool(space).clone(), space.allowance.clone());
-            allowance.iter().for_each(|allowance| allowance.led.admit(growth.items, growth.bytes));
-            shard
-                .holds
-                .overwrites
-                .insert(op.hash, Reservation { pool, allowance, items: growth.items, bytes: growth.bytes });
+            let room = Reservation {
+                pool: growth.pool(space).clone(),
+                allowance: None,
+                items: growth.items,
+                bytes: growth.bytes,
+            };
+            let reserved = ReservedOverwrite::new(&self.shared, room, space.allowance.clone(), charge);
+            shard.holds.overwrites.insert(place, reserved);
             Ok(Ok(Outcome::Miss))
         })?;
-        Ok(Overwrite { engine: self, hash: op.hash })
+        Ok(Overwrite { engine: self, place })
+    }
+
+    /// Checks that one more overwrite of `bytes` leaves enough that can be evicted.
+    fn check_overwriting(&self, pool: &Pool, bytes: u64) -> Result<(), Fault> {
+        let is_too_much = |limit: &Budget, used: &Budget| {
+            let exceeds = |sum: u64, max: u64| max != 0 && sum > max / SHARE_DIVISOR;
+            exceeds(used.items() + 1, limit.max_items()) || exceeds(used.bytes() + bytes, limit.max_bytes())
+        };
+        let is_full = pool.budget.as_ref().is_some_and(|limit| is_too_much(limit, &pool.overwriting))
+            || (pool.is_in_total && is_too_much(&self.shared.total, &self.shared.overwriting));
+        if is_full && pool.overwriting.items() > 0 { Err(Fault::Busy) } else { Ok(()) }
     }
 
     /// Gives a write the room that was reserved for its key. Returns false if there is none, or too little.
@@ -71,20 +95,20 @@ impl Engine {
         hash: u64,
         growth: &Growth,
     ) -> bool {
-        let pool = growth.pool(shard.space(&self.shared, context.info)).clone();
-        let Some(reserved) = shard.holds.overwrites.remove(&hash) else { return false };
-        let is_enough = reserved.covers(&pool, growth.items, growth.bytes);
+        let Some(reserved) = shard.holds.overwrites.remove(&(hash, context.info.number)) else { return false };
+        let (room, pool) = (reserved.end(&self.shared), growth.pool(shard.space(&self.shared, context.info)));
+        let is_enough = room.covers(pool, growth.items, growth.bytes);
         let (items, bytes) = if is_enough { (growth.items, growth.bytes) } else { (0, 0) };
-        reserved.release_but(&self.shared.total, items, bytes);
+        room.release_but(&self.shared.total, items, bytes);
         is_enough
     }
 }
 
 impl Drop for Overwrite<'_> {
     fn drop(&mut self) {
-        let mut shard = self.engine.shard_of(self.hash).lock();
-        if let Some(reserved) = shard.holds.overwrites.remove(&self.hash) {
-            reserved.release_but(&self.engine.shared.total, 0, 0);
+        let (shared, mut shard) = (&self.engine.shared, self.engine.shard_of(self.place.0).lock());
+        if let Some(reserved) = shard.holds.overwrites.remove(&self.place) {
+            reserved.end(shared).release_but(&shared.total, 0, 0);
         }
     }
 }

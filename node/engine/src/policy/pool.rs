@@ -26,6 +26,8 @@ pub(crate) struct Pool {
     pub budget: Option<Budget>,
     /// Whether the pool counts towards the node's total. False if an external backend holds its values.
     pub is_in_total: bool,
+    /// The number of overwrites of stored items that are in progress, and the bytes that they pin.
+    pub overwriting: Budget,
     /// The policy state that spans shards.
     pub common: Common,
     /// The index of the eviction list that the configured strategy uses. Written when the config changes, and read when
@@ -122,6 +124,7 @@ impl Pool {
             number,
             budget,
             is_in_total,
+            overwriting: Budget::default(),
             common: Common::default(),
             list: AtomicUsize::new(0),
             open: Default::default(),

@@ -137,6 +137,7 @@ impl Engine {
             actors: Actors::default(),
             sampler: Sampler::default(),
             auto_policy: AutoPolicy::default(),
+            overwriting: Budget::default(),
             overdrawn_items: AtomicU64::new(0),
             overdrawn_bytes: AtomicU64::new(0),
         };

@@ -13,6 +13,7 @@ use std::{
 use ringhold_model::{RouterId, fail_point::FailPoint, wire::Fault};
 
 use super::{
+    overwrites::ReservedOverwrite,
     quota::Allowance,
     range::{Commit, Tickets, Waiters, Wakeups},
     staged::Staged,
@@ -35,8 +36,8 @@ pub(crate) struct Holds {
     counts: BTreeMap<u16, usize>,
     /// Ranges that are about to be handed over, by their index in the shard, with the time until which they grant no holds.
     pub closed: BTreeMap<usize, u64>,
-    /// By key hash, the room that is reserved for writes that are removing their keys' rows.
-    pub overwrites: BTreeMap<u64, Reservation>,
+    /// By key hash and space number, the room that is reserved for writes that are removing their keys' rows.
+    pub overwrites: BTreeMap<(u64, u16), ReservedOverwrite>,
     last_turn: u64,
 }
 
@@ -143,8 +144,13 @@ impl Holds {
     /// Returns whether a key with this hash has a hold, even an expired one, or room for an overwrite.
     #[inline]
     pub(crate) fn has(&self, hash: u64) -> bool {
-        (!self.keys.is_empty() && self.get(hash).is_some())
-            || (!self.overwrites.is_empty() && self.overwrites.contains_key(&hash))
+        (!self.keys.is_empty() && self.get(hash).is_some()) || self.is_overwritten(hash)
+    }
+
+    /// Returns whether room is reserved for an overwrite of a key with this hash.
+    #[inline]
+    pub(crate) fn is_overwritten(&self, hash: u64) -> bool {
+        !self.overwrites.is_empty() && self.overwrites.range((hash, 0)..=(hash, u16::MAX)).next().is_some()
     }
 
     /// Returns whether any key in this interval of hashes has a hold.

@@ -51,6 +51,7 @@ pub(super) mod misses;
 pub(super) mod now;
 pub(super) mod order;
 pub(super) mod outcome;
+mod overwrites;
 pub(super) mod prefetch;
 pub(super) mod prefix_index;
 pub(super) mod quota;
@@ -81,6 +82,7 @@ pub(crate) use self::{
     },
     key_stats::prefix::*,
     link::*,
+    overwrites::ReservedOverwrite,
     prefetch::*,
     prefix_index::{INDEXED_RECORDS_MIN, PrefixIndex},
     shard::*,

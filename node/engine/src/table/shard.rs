@@ -83,6 +83,8 @@ pub(crate) struct Shared {
     pub actors: Actors,
     pub sampler: Sampler,
     pub auto_policy: AutoPolicy,
+    /// The sum of [`Pool::overwriting`](crate::policy::Pool::overwriting) of the pools that count towards the total.
+    pub overwriting: Budget,
     /// The total number of items that were accepted beyond the limits; see `Plan::overdraw`. It is only a statistic.
     pub overdrawn_items: AtomicU64,
     /// The total bytes that were accepted beyond the limits.

@@ -94,12 +94,14 @@ impl StoredReplies {
         let Entry { namespace, bytes, at_ms: now_ms, .. } = kept;
         let mut table = self.table.lock();
         table.drop_received(&self.counts, id.router, lowest_open);
+        // An operation that was given room before keeps it.
+        let had_room = table.items.get(&id).is_some_and(|former| former.bytes >= bytes);
         table.remove(&self.counts, id);
         if !table.has_room(namespace, bytes) && now_ms >= table.scanned_at_ms + SCAN_INTERVAL_MS {
             table.scanned_at_ms = now_ms;
             table.forget_old(&self.counts, now_ms.saturating_sub(ABANDONED_AFTER_MS));
         }
-        let fits = table.has_room(namespace, bytes);
+        let fits = had_room || table.has_room(namespace, bytes);
         if fits {
             table.bytes += bytes;
             *table.shares.entry(namespace).or_default() += bytes;

@@ -20,6 +20,16 @@ use crate::tiering::fault_of;
 
 impl Serving<'_> {
     pub(super) async fn write(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
+        let mut outcomes = self.write_some(ops, write_path).await;
+        while outcomes.len() < ops.len() {
+            outcomes.extend(self.write_some(&ops[outcomes.len()..], write_path).await);
+        }
+        outcomes
+    }
+
+    /// Executes the first writes, at least one, and returns their outcomes. It stops at an overwrite of a stored item for
+    /// which the earlier ones have left no room.
+    async fn write_some(&self, mut ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
         let locks = match self.check_level(write_path).await {
             Ok(()) => self.lock(ops, write_path).await,
             Err(fault) => Err(fault),
@@ -54,13 +64,22 @@ impl Serving<'_> {
                     }
                 }
                 (Prepared::Go(_), _) if write_path == WritePath::Memory && !self.leaves_row(&ops[at]) => {}
+                // The key has become a stored item while this write waited for its lock. The retry reads its value first.
+                (Prepared::Go(_), Action::Increment { .. } | Action::Swap { .. } | Action::Touch { .. })
+                    if self.is_in_tiers(&ops[at]) == Some(true) =>
+                {
+                    outcomes[at] = Some(Outcome::Failed(Fault::Busy));
+                }
                 (Prepared::Go(_), _) => match self.reserve_overwrite(&ops[at], None) {
                     Ok(room) => {
                         reserved.extend(room);
                         removals.push(at);
                     }
-                    // This request has taken the room itself, so the router must not give up on the rest.
-                    Err(Fault::Overloaded) if !reserved.is_empty() => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
+                    Err(Fault::Overloaded | Fault::Busy) if !reserved.is_empty() => {
+                        ops = &ops[..at];
+                        outcomes.truncate(at);
+                        break;
+                    }
                     Err(fault) => outcomes[at] = Some(Outcome::Failed(fault)),
                 },
                 (Prepared::Known, _) => {}
