@@ -163,7 +163,12 @@ impl Survivor {
         let log_ids = (self.last.index + 1..).map(|index| LogId::new(CommittedLeaderId::new(term, self.node.0), index));
         let entries: Vec<_> = log_ids.zip(payloads).map(|(log_id, payload)| Entry { log_id, payload }).collect();
         let log = store::open(self.kind, &self.folder.log(self.cluster(), self.kind), Arc::new(|_| {}))?;
-        Ok(log.force(Vote::new(term, self.node.0), &entries)?)
+        let vote = Vote::new(term, self.node.0);
+        // After a crash between the installation of a snapshot and its purge, the log ends before the snapshot.
+        if log.entries_from(self.last.index)?.is_empty() {
+            log.start_after(self.last, vote)?;
+        }
+        Ok(log.force(vote, &entries)?)
     }
 
     /// Makes this node the only member of a new cluster with the same configuration, namespaces and API keys. Blocking.

@@ -77,8 +77,7 @@ impl LogStore {
         self.value(Meta::Vote)
     }
 
-    /// Initialises an empty log durably, so that its first entry will follow `last`. Blocking; the store must not be in
-    /// use by Raft.
+    /// Makes a log that has no entry after `last` begin there, durably. Blocking; the store must not be in use by Raft.
     pub(crate) fn start_after(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
         self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
         self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &last)?)?;

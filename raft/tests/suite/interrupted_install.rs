@@ -8,11 +8,11 @@ use std::{
 };
 
 use ringhold_raft::{
-    Compaction, StoreKind,
+    Compaction, StoreKind, Survivor,
     store::{LogDisk, Meta, RedbDisk, SledDisk},
 };
 
-use crate::cluster::{Cluster, assert_keeps_holding, must_write};
+use crate::cluster::{Cluster, assert_keeps_holding, must_write, wait_for};
 
 #[test]
 fn a_node_without_any_snapshot_catches_up_and_elects_nobody_who_lacks_its_purged_entries() {
@@ -22,6 +22,31 @@ fn a_node_without_any_snapshot_catches_up_and_elects_nobody_who_lacks_its_purged
 #[test]
 fn a_node_with_an_older_snapshot_catches_up_and_elects_nobody_who_lacks_its_purged_entries() {
     restart_after_interrupted_install(StoreKind::Redb, 1);
+}
+
+#[test]
+fn taking_all_votes_leaves_no_gap_in_a_log_that_ends_before_its_snapshot() {
+    let mut cluster = Cluster::of_seeds(1);
+    cluster.compaction = Compaction { snapshot_after: 20, keep: 1_000 };
+    cluster.start_all();
+    cluster.wait_healthy();
+    for n in 0..30 {
+        must_write(&cluster.handle(0), &format!("n{n}"));
+    }
+    let (data, folder) = (cluster.folder(0), raft_folder(&cluster.folder(0)));
+    let is_complete = |path: &PathBuf| path.extension().is_none_or(|extension| extension != "tmp");
+    wait_for("a snapshot", || sorted_entries(&folder.join("snapshots")).iter().any(is_complete));
+    cluster.stop(0);
+    let disk = open(cluster.store, &folder);
+    disk.truncate(3).unwrap();
+    disk.sync().unwrap();
+    drop(disk);
+
+    let survivor = Survivor::open(&data).unwrap();
+    let (term, index) = survivor.log_end();
+    survivor.take_all_votes(&[], Vec::new()).unwrap();
+    let end = Survivor::open(&data).unwrap().log_end();
+    assert!(end.0 > term && end.1 == index + 1, "{end:?}");
 }
 
 fn restart_after_interrupted_install(store: StoreKind, snapshots_kept: usize) {
