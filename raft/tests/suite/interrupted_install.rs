@@ -59,8 +59,13 @@ fn restart_after_interrupted_install(store: StoreKind, snapshots_kept: usize) {
     for n in 0..70 {
         must_write(&cluster.handle(cluster.running()[0]), &format!("n{n}"));
     }
-    let (whole, crashed) = (cluster.leader(), cluster.follower());
+    let whole = cluster.leader();
+    let crashed = cluster.running().into_iter().find(|at| *at != whole).unwrap();
     cluster.stop(whole);
+    cluster.stop(crashed);
+    // The node may just have been elected, and a former leader's log is not rewound. A start ends its leadership.
+    cluster.start(crashed);
+    wait_for("Raft to start", || cluster.handle(crashed).status().term > 0);
     cluster.stop(crashed);
 
     // Recreate that folder: the log ends at its purge marker, the commit marker is far behind, and no snapshot reaches
