@@ -98,10 +98,16 @@ pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Fa
 }
 
 /// Waits until the health report shows no trouble with a backend. Returns false if it keeps showing some.
-pub(super) async fn becomes_healthy(api: &Retrying, backend: Backend) -> Result<bool, Failure> {
+pub(super) async fn becomes_healthy(api: &Retrying, state: &ClusterState, backend: Backend) -> Result<bool, Failure> {
     let mut retries = api.retries();
+    // The database may be SQLite, whose trouble concerns just one node's disk.
+    let names_all_primaries = |detail: String| {
+        state.ranges.iter().filter_map(|record| record.primary).all(|node| detail.contains(&format!("node {node}: ")))
+    };
     let has_failed = |check: &Fields<'_>| {
-        check.text("name").as_deref() == Some(backend.as_str()) && check.get("ok").is_some_and(|ok| ok.get() == "false")
+        check.text("name").as_deref() == Some(backend.as_str())
+            && check.get("ok").is_some_and(|ok| ok.get() == "false")
+            && (backend != Backend::Database || check.text("detail").is_some_and(names_all_primaries))
     };
     while api
         .call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/health"), None)

@@ -58,10 +58,10 @@ pub(super) async fn inspect(
     for &backend in Backend::ALL {
         let is_down = match importance(backend) {
             _ if backend == Backend::Memory => false,
-            // A listing does not ask a server that was never used. The health of the other backends may concern just one node's disk.
+            // A listing does not ask a server that was never used.
             _ if needed.contains(&backend)
-                && matches!(backend, Backend::Redis | Backend::Memcached)
-                && !source::becomes_healthy(api, backend).await? =>
+                && backend != Backend::File
+                && !source::becomes_healthy(api, &state, backend).await? =>
             {
                 true
             }

@@ -140,20 +140,30 @@ async fn a_backend_that_is_down_does_not_hold_up_a_restore_into_memory_and_files
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn a_needed_backend_that_is_down_before_its_first_use_is_refused_or_skipped() {
-    let (mut server, shell) = (Server::redis().await, Shell::new());
+    refuse_or_skip(Server::redis().await, "redis").await;
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_postgres), ignore = "PostgreSQL is not installed")]
+async fn a_needed_database_that_is_down_before_its_first_use_is_refused_or_skipped() {
+    refuse_or_skip(Server::postgres().await, "database").await;
+}
+
+async fn refuse_or_skip(mut server: Server, backend: &str) {
+    let shell = Shell::new();
     let start = async || Cluster::start_with(Options { backends: server.settings.clone(), ..one_node() }).await;
     let (source, target) = (start().await, start().await);
     source.api().set("k", json!(1)).await;
-    source.api().post("/api/cache/set", &json!({"key": "r", "value": 2, "backend": "redis"})).await.ok();
+    source.api().post("/api/cache/set", &json!({"key": "r", "value": 2, "backend": backend})).await.ok();
     shell.run(&source.api(), "backup saved", 0).await;
     server.kill();
     wait::until("the outage to be noticed", async || {
         let checks = target.api().get("/health").await.json()["checks"].take();
-        checks.as_array()?.iter().any(|check| check["name"] == "redis" && check["ok"] == false).then_some(())
+        checks.as_array()?.iter().any(|check| check["name"] == backend && check["ok"] == false).then_some(())
     })
     .await;
     let said = changes_nothing(&shell, &target, "restore saved --on-conflict replace", 1).await;
-    assert_says(&said, &["backend redis, which does not respond"]);
+    assert_says(&said, &[&format!("backend {backend}, which does not respond")]);
     shell.run(&target.api(), "restore saved --skip-missing-backends", 0).await;
     assert_eq!(target.api().value("k").await, Some(json!(1)));
 }
