@@ -114,13 +114,13 @@ async fn assert_reports(api: &Api, redis: &mut Client, [hits, misses]: [u64; 2])
 #[tokio::test]
 async fn a_read_that_waits_for_a_load_is_one_miss_also_in_a_new_namespace() {
     let api = shared::api();
-    let token = api.get("/api/cache/get/report?lease=60").await.ok()["token"].take();
+    let token = api.get("/api/cache/get/report?lease=60&consistency=strict").await.ok()["token"].take();
     assert_eq!(counted(&api).await, [0, 1]);
     let load = async {
         wait::until("the second read to wait", async || (counted(&api).await == [0, 2]).then_some(())).await;
         api.post("/api/cache/set", &json!({"key": "report", "value": 1, "token": token})).await.ok();
     };
-    let (waited, ()) = tokio::join!(api.get("/api/cache/get/report?lease=60&wait=20000"), load);
+    let (waited, ()) = tokio::join!(api.get("/api/cache/get/report?lease=60&wait=20000&consistency=strict"), load);
     assert_eq!((&waited.ok()["found"], counted(&api).await), (&json!(true), [0, 2]));
     let hot = api.get("/api/cache/analytics/hot-keys").await.ok();
     assert_eq!(hot["hot_keys"][0]["count"], 3, "two reads and a write: {hot}");
