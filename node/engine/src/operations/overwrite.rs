@@ -6,11 +6,11 @@ use ringhold_model::{
     wire::{Action, Fault, PointOp, PointRequest},
 };
 
-use super::{context::RequestContext, draft::Derived, room::Growth};
+use super::{context::RequestContext, draft::Derived};
 use crate::{
     policy::Pool,
     records::Budget,
-    table::{Engine, Item, Now, Outcome, Reservation, ReservedOverwrite, Shard},
+    table::{Engine, Item, Now, Outcome, Reservation, ReservedOverwrite},
 };
 
 /// The part of a limit that overwrites may pin at once, as a divisor. One overwrite per pool is always allowed.
@@ -84,23 +84,6 @@ impl Engine {
         let is_full = pool.budget.as_ref().is_some_and(|limit| is_too_much(limit, &pool.overwriting))
             || (pool.is_in_total && is_too_much(&self.shared.total, &self.shared.overwriting));
         if is_full && pool.overwriting.items() > 0 { Err(Fault::Busy) } else { Ok(()) }
-    }
-
-    /// Gives a write the room that was reserved for its key. Returns false if there is none, or too little.
-    #[cold]
-    pub(super) fn take_overwrite(
-        &self,
-        context: &RequestContext<'_>,
-        shard: &mut Shard,
-        hash: u64,
-        growth: &Growth,
-    ) -> bool {
-        let Some(reserved) = shard.holds.overwrites.remove(&(hash, context.info.number)) else { return false };
-        let (room, pool) = (reserved.end(&self.shared), growth.pool(shard.space(&self.shared, context.info)));
-        let is_enough = room.covers(pool, growth.items, growth.bytes);
-        let (items, bytes) = if is_enough { (growth.items, growth.bytes) } else { (0, 0) };
-        room.release_but(&self.shared.total, items, bytes);
-        is_enough
     }
 }
 

@@ -125,6 +125,17 @@ impl Engine {
         }))
     }
 
+    /// Gives a write the room that was reserved for its key. Returns false if there is none, or too little.
+    #[cold]
+    fn take_overwrite(&self, context: &RequestContext<'_>, shard: &mut Shard, hash: u64, growth: &Growth) -> bool {
+        let Some(reserved) = shard.holds.overwrites.remove(&(hash, context.info.number)) else { return false };
+        let (room, pool) = (reserved.end(&self.shared), growth.pool(shard.space(&self.shared, context.info)));
+        let is_enough = room.covers(pool, growth.items, growth.bytes);
+        let (items, bytes) = if is_enough { (growth.items, growth.bytes) } else { (0, 0) };
+        room.release_but(&self.shared.total, items, bytes);
+        is_enough
+    }
+
     /// Calls `attempt` until the write finds room, evicting records in between. The argument of `attempt` says whether
     /// it must leave part of the limit free for the records that other primaries replicate to this node.
     #[inline(always)]
