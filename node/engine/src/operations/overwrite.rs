@@ -1,5 +1,5 @@
-//! Reserves the room for a write that replaces a stored item with one in memory. The item's row is removed before that
-//! write (rule R3), so a lack of room afterwards would lose the item.
+//! Reserves the room for a write that replaces a stored item with one in memory (rule R10).
+//! The item's row is removed before that write, so a lack of room afterwards would lose the item.
 
 use ringhold_model::{
     OpId,
