@@ -15,6 +15,9 @@ use crate::{
 
 /// The part of a limit that overwrites may pin at once, as a divisor. One overwrite per pool is always allowed.
 const SHARE_DIVISOR: u64 = 4;
+/// The most bytes that the overwrites of one pool may pin, whatever its limits. They are admitted despite a backlog, so this
+/// bounds how far they can extend one.
+const PINNED_BYTES_MAX: u64 = 8 << 20;
 
 /// The room that is reserved for the next write to a key. The key's record is not evicted meanwhile. Dropping this
 /// releases the room, unless the write has used it.
@@ -81,7 +84,8 @@ impl Engine {
             let exceeds = |sum: u64, max: u64| max != 0 && sum > max / SHARE_DIVISOR;
             exceeds(used.items() + 1, limit.max_items()) || exceeds(used.bytes() + bytes, limit.max_bytes())
         };
-        let is_full = pool.budget.as_ref().is_some_and(|limit| is_too_much(limit, &pool.overwriting))
+        let is_full = pool.overwriting.bytes() + bytes > PINNED_BYTES_MAX
+            || pool.budget.as_ref().is_some_and(|limit| is_too_much(limit, &pool.overwriting))
             || (pool.is_in_total && is_too_much(&self.shared.total, &self.shared.overwriting));
         if is_full && pool.overwriting.items() > 0 { Err(Fault::Busy) } else { Ok(()) }
     }

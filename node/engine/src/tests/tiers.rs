@@ -427,3 +427,19 @@ fn the_room_that_is_reserved_for_an_overwrite_is_kept_for_it() {
         assert_eq!((rig.peek("stored"), rig.engine.shared.total.items()), (Some(b"2".to_vec()), 2));
     }
 }
+
+#[test]
+fn overwrites_in_progress_take_a_quarter_of_a_limit_and_no_key_of_the_quota() {
+    let mut rig = Rig::new(CacheConfig { max_items: 8, ..unlimited() });
+    rig.state.namespaces.get_mut(&DEFAULT).unwrap().quota.max_items = 13;
+    rig.apply();
+    (0..12).for_each(|n| rig.put(&format!("k{n}"), written(n).as_bytes()));
+    let set = |key, n| rig.op(key, Action::Set { n, record: New::value(b"2").record() });
+    let reserve =
+        |key| rig.engine.reserve_overwrite(&rig.request(set(key, 20), false, 1), &set(key, 20), None, rig.now);
+    let (first, _second) = (reserve("k0").unwrap(), reserve("k1").unwrap());
+    assert_eq!(reserve("k2").err(), Some(Fault::Busy));
+    assert!(matches!(rig.send(set("new", 21), false, 1), Outcome::Stored { .. }));
+    drop(first);
+    assert_eq!(reserve("k2").err(), None);
+}

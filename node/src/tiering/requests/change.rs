@@ -16,8 +16,11 @@ use super::{Serving, WritePath, fate::after_removal};
 impl Serving<'_> {
     pub(super) async fn change(&self, op: &PointOp<'_>, write_path: WritePath) -> Outcome {
         if write_path == WritePath::Memory && self.is_in_tiers(op) != Some(true) {
-            let done =
-                if self.leaves_row(op) { self.write(std::slice::from_ref(op), write_path).await.pop() } else { None };
+            let done = if self.leaves_row(op) {
+                self.write_some(std::slice::from_ref(op), write_path).await.pop()
+            } else {
+                None
+            };
             return match done {
                 Some(outcome) => outcome,
                 None => self

@@ -45,7 +45,7 @@ impl Serving<'_> {
         let (ops, outcomes): (Vec<_>, Vec<_>) = refused.map(|(op, outcome)| (op.clone(), outcome)).unzip();
         let repeated = match &ops[..] {
             [op] if !matches!(op.action, Action::Set { .. }) => vec![self.change(op, WritePath::Tiers).await],
-            ops => self.write(ops, WritePath::Tiers).await,
+            ops => self.write(ops, WritePath::Tiers, None).await,
         };
         outcomes.into_iter().zip(repeated).for_each(|(outcome, repeated)| *outcome = repeated);
         true

@@ -206,7 +206,7 @@ impl Serving<'_> {
                 (Class::Write, WritePath::Memory) if !part.iter().any(|op| self.leaves_row(op)) => {
                     self.execute_in_turn(part).await
                 }
-                (Class::Write, _) => self.write(part, write_path).await,
+                (Class::Write, _) => self.write(part, write_path, decline_at).await,
                 (Class::Change, _) => vec![self.change(first, write_path).await],
             };
             let is_early = write_path.is_behind()

@@ -1,14 +1,15 @@
 //! Writes that do not need the current value, such as sets and deletes. They update the row, then the engine's table,
 //! and then clean up after failures.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, time::Duration};
 
 use ringhold_backends::{Home, Maker, Put, Row, RowKey, Stamp, WriteKind, row::body_of};
 use ringhold_engine::{Item, Outcome, Overwrite, Prepared, RecordLocation};
 use ringhold_model::{
     MembershipId, RouterId, Version,
-    wire::{Action, Fault, NewRecord, PointOp, Ttl},
+    wire::{Action, Fault, NewRecord, PointOp, REPLY_BYTES_MAX, Ttl},
 };
+use tokio::time::Instant;
 
 use super::{
     Serving,
@@ -18,18 +19,34 @@ use super::{
 };
 use crate::tiering::fault_of;
 
+/// The time before the deadline from which no further round begins, because one that is cut off may have removed rows.
+const ROUND_TIME: Duration = Duration::from_millis(500);
+
 impl Serving<'_> {
-    pub(super) async fn write(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
+    /// Executes writes of distinct keys, in as many rounds as their room requires. Those that have not begun by `decline_at`
+    /// are declined.
+    pub(super) async fn write(
+        &self,
+        ops: &[PointOp<'_>],
+        write_path: WritePath,
+        decline_at: Option<Instant>,
+    ) -> Vec<Outcome> {
         let mut outcomes = self.write_some(ops, write_path).await;
         while outcomes.len() < ops.len() {
-            outcomes.extend(self.write_some(&ops[outcomes.len()..], write_path).await);
+            if decline_at.is_some_and(|at| at <= Instant::now()) {
+                outcomes.resize_with(ops.len(), || Outcome::Failed(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 }));
+            } else if self.deadline.remaining() < ROUND_TIME {
+                outcomes.resize_with(ops.len(), || Outcome::Failed(Fault::Busy));
+            } else {
+                outcomes.extend(self.write_some(&ops[outcomes.len()..], write_path).await);
+            }
         }
         outcomes
     }
 
     /// Executes the first writes, at least one, and returns their outcomes. It stops at an overwrite of a stored item for
     /// which the earlier ones have left no room.
-    async fn write_some(&self, mut ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
+    pub(super) async fn write_some(&self, mut ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
         let locks = match self.check_level(write_path).await {
             Ok(()) => self.lock(ops, write_path).await,
             Err(fault) => Err(fault),
@@ -75,7 +92,7 @@ impl Serving<'_> {
                         reserved.extend(room);
                         removals.push(at);
                     }
-                    Err(Fault::Overloaded | Fault::Busy) if !reserved.is_empty() => {
+                    Err(Fault::Overloaded | Fault::Busy | Fault::OverQuota(_)) if !reserved.is_empty() => {
                         ops = &ops[..at];
                         outcomes.truncate(at);
                         break;

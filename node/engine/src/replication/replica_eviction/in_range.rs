@@ -224,7 +224,7 @@ impl Shard {
                     // A record that is not charged as an item cannot relieve a shortage of items.
                     && (charge::items(slot.block()) > 0 || search.bytes > 0)
                     && !self.is_cleared(slot)
-&& !self.holds.is_overwritten(slot.hash)
+                    && !self.holds.is_overwritten(slot.hash)
                     && !self.is_spared(shared, slot, search.spares_stored)
                     && !search.large.covers(shared, slot)
                     && search.may_evict_from(shared, slot.space)
