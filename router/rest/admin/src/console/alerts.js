@@ -35,7 +35,7 @@ const WARNING_TITLES = [
   [/^authentication is off/, 'Authentication is off'],
   [/^items were lost/, 'Items were lost'],
   [/^the certificate/, 'A TLS certificate needs renewing'],
-  [/^overloaded/, 'This router is refusing requests'],
+  [/^overloaded/, 'This router is overloaded'],
   [/^reserved/, 'Reservations are at risk'],
   [/max_items/, 'The item limit is causing evictions'],
   [/open \d+ files/, 'The limit on open files is too low'],
@@ -76,7 +76,7 @@ export function findAlerts(health, cluster, stats) {
     alerts.push({ severity, title: title || 'The router reports a problem', detail: sentence(warning) });
   }
   for (const { node, text } of health.node_warnings || []) {
-    const title = `Node ${node} ${text.startsWith('overloaded') ? 'is refusing requests' : 'reports a problem'}`;
+    const title = `Node ${node} ${text.startsWith('overloaded') ? 'is overloaded' : 'reports a problem'}`;
     alerts.push({ severity: 'warning', title, detail: sentence(text) });
   }
   for (const note of health.notes || []) {
