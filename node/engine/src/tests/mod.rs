@@ -24,6 +24,7 @@ mod lists;
 mod memory_cap;
 mod model;
 mod overhead;
+mod overwrites;
 mod policies;
 mod pools;
 mod prefixes;
