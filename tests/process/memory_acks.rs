@@ -78,7 +78,25 @@ async fn writes_wait_while_the_disk_of_a_replica_is_full() {
 }
 
 #[tokio::test]
-async fn the_choice_waits_for_the_upgrade() {
+async fn a_new_primary_acknowledges_nothing_that_its_predecessors_hanging_disk_could_undo() {
+    let rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
+    rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();
+    let key = &rig.keys[0][0];
+    let locate = async || rig.api.get(&format!("/api/cache/locate/{key}")).await.ok();
+    let sick = locate().await["primary"].take();
+    rig.disks[0].set_stalled(true);
+    rig.api.set(key, json!("before the failover")).await;
+    wait::until("the failover", async || (locate().await["primary"] != sick).then_some(())).await;
+    rig.api.set(key, json!("after it")).await;
+    let text = rig.fleet.get_from_node(1, "/metrics").await.unwrap().text
+        + &rig.fleet.get_from_node(2, "/metrics").await.unwrap().text;
+    let unsynced: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix("ringhold_write_behind_unsynced_items ")).collect();
+    assert_eq!(unsynced, ["0", "0"]);
+}
+
+#[tokio::test]
+async fn memory_acks_are_refused_until_the_upgrade_ends() {
     let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "4")]).await;
     let refused = fleet.api().patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await;
     assert!(refused.status != 200 && refused.text.contains("upgrad"), "{}", refused.text);
@@ -232,12 +250,22 @@ impl Rig {
     /// Stalls the disks and writes all keys. The first write keeps the disks busy, because a killed process's unsynced
     /// files would survive in the page cache.
     async fn write_to_memory_alone(&self, value: &str) {
+        wait::until("the new primaries to acknowledge from memory", async || {
+            let waits = self.metric("disk_waits_total").await;
+            self.write_all("synced").await;
+            (self.metric("disk_waits_total").await == waits).then_some(())
+        })
+        .await;
         self.wait_synced().await;
         self.stall(true);
         for value in ["overwritten", "overwritten again", value] {
-            let items: Vec<_> = self.keys.concat().iter().map(|key| json!({"key": key, "value": value})).collect();
-            assert_eq!(self.api.post("/api/cache/set-batch", &json!(items)).await.ok()["successful_count"], 6);
+            self.write_all(value).await;
         }
+    }
+
+    async fn write_all(&self, value: &str) {
+        let items: Vec<_> = self.keys.concat().iter().map(|key| json!({"key": key, "value": value})).collect();
+        assert_eq!(self.api.post("/api/cache/set-batch", &json!(items)).await.ok()["successful_count"], 6);
     }
 
     async fn assert_all(&self, value: &str) {

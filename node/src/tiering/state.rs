@@ -12,7 +12,7 @@ use ringhold_model::config::Backend;
 use super::{
     Stores,
     keys::KeyLocks,
-    local::{LeftoverRows, Progress, SettleCalls, Unconfirmed},
+    local::{LeftoverRows, Progress, SettleCalls, Takeovers, Unconfirmed},
     unsynced::Unsynced,
 };
 use crate::{base::Base, execution::Executor};
@@ -26,6 +26,7 @@ pub(crate) struct Tiering {
     /// The calls that ask replicas to sync their disks.
     pub(super) settle_calls: SettleCalls,
     pub(crate) unconfirmed: Unconfirmed,
+    pub(super) takeovers: Takeovers,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// The ranges whose leftover rows this node keeps as a standby (rule C10).
@@ -64,6 +65,7 @@ impl Tiering {
             progress: Default::default(),
             settle_calls,
             unconfirmed: Unconfirmed::default(),
+            takeovers: Takeovers::default(),
             leftovers,
             renewed_changes,
             request_locks,

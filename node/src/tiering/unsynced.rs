@@ -54,6 +54,11 @@ impl Unsynced {
         is_admitted
     }
 
+    /// Counts writes that wait for the disks whatever this primary's own lag is.
+    pub(super) const fn count_waits(&mut self, writes: usize) {
+        self.waits += writes as u64;
+    }
+
     /// Begins a checkpoint, if there are writes, and returns their locations.
     pub(super) fn begin(&mut self) -> Option<BTreeSet<RecordLocation>> {
         self.running = Some(Checkpoint { keys: self.next.len(), since_ms: self.next_since_ms.take()? });

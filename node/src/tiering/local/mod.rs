@@ -8,7 +8,7 @@
 //! Invariants:
 //! - A write or delete is acknowledged to the client only when it is on the disks of all replicas (`replicas`). After a
 //!   restart of all nodes, the last member of each range therefore has every acknowledged write, and restores it before
-//!   serving (`leftover_rows`). The exception is a write with `write_behind_ack=memory` (`checkpoint`).
+//!   serving (`leftover_rows`). The exception is a write with `write_behind_ack=memory` (`checkpoint`, `takeovers`).
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
@@ -27,6 +27,7 @@ mod repair;
 mod replicas;
 mod startup;
 mod sweep;
+mod takeovers;
 mod token;
 mod unconfirmed;
 mod watchdog;
@@ -40,6 +41,7 @@ pub(crate) use self::{
     leftover_rows::LeftoverRows,
     progress::Progress,
     replicas::{SettleCalls, ready, serve, settled},
+    takeovers::Takeovers,
     unconfirmed::{Removal, Unconfirmed},
     write::{row_of, write},
 };
@@ -54,6 +56,7 @@ pub(super) async fn run(tiering: &Tiering) {
             fill::run(tiering),
             repair::run(tiering),
             unconfirmed::run(tiering),
+            takeovers::run(tiering),
             watchdog::run(tiering),
             futures_util::future::join_all(checkpoints)
         );

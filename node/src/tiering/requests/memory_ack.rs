@@ -13,20 +13,28 @@ impl Serving<'_> {
     ///
     /// The replicas are counted after the commit, because a write also commits when its only other replica is excluded.
     pub(super) fn may_acknowledge(&self, ops: &[PointOp<'_>], outcomes: &[Outcome]) -> bool {
-        let base = &self.tiering.base;
+        let (base, state) = (&self.tiering.base, self.tiering.base.control.state());
         if !self.defers_rows
             || base.is_leaving()
-            || base.control.state().write_behind_ack(self.request.namespace) != WriteBehindAck::Memory
+            || state.write_behind_ack(self.request.namespace) != WriteBehindAck::Memory
         {
             return false;
         }
         let written = ops.iter().zip(outcomes).filter(|(_, outcome)| has_row(outcome));
         let locations: Vec<_> = written.clone().map(|(op, _)| self.location(op)).collect();
-        !locations.is_empty()
+        let is_replicated = !locations.is_empty()
             // A write with an expiry time in the past is a removal.
             && written.into_iter().all(|(op, _)| self.is_in_tiers(op).is_some())
-            && locations.iter().all(|location| self.engine.leads_with_replica(*location))
-            && self.tiering.unsynced(self.request.backend).lock().admit(&locations, base.clock.now().mono_ms)
+            && locations.iter().all(|location| self.engine.leads_with_replica(*location));
+        if !is_replicated {
+            return false;
+        }
+        let mut unsynced = self.tiering.unsynced(self.request.backend).lock();
+        if !locations.iter().all(|location| self.tiering.takeovers.is_confirmed(&state, *location)) {
+            unsynced.count_waits(locations.len());
+            return false;
+        }
+        unsynced.admit(&locations, base.clock.now().mono_ms)
     }
 
     /// Repeats the writes to a local backend that found no room in memory, where unwritten values cannot be evicted.
