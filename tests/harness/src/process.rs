@@ -1,16 +1,15 @@
 //! Child processes of the `ringhold` binary. Each is killed by its pid when its [`Process`] is dropped.
 
 use std::{
+    collections::VecDeque,
     env,
     ffi::OsStr,
     fs::File,
-    net::SocketAddr,
+    net::{SocketAddr, UdpSocket},
+    ops::Range,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::{
-        LazyLock,
-        atomic::{AtomicU16, Ordering},
-    },
+    sync::{LazyLock, Mutex},
     time::Instant,
 };
 
@@ -175,18 +174,28 @@ fn command_of(binary: &Path, folder: &Path, arguments: &[impl AsRef<OsStr>]) -> 
 /// ephemeral ports, so that no other socket gets a port by chance between its selection and its use.
 const PORT_FIRST: u16 = 12_000;
 const PORTS: u16 = 20_000;
+/// The number of ports that a process claims at once. It holds the first one as a UDP socket, which marks the claim.
+const BLOCK_PORTS: u16 = 100;
+/// The number of its latest blocks that a process keeps claimed.
+const BLOCKS_KEPT: usize = 20;
 
-/// Returns a free loopback address, for a process that must be told its port. No other test in this process gets the
-/// same address, and concurrent test processes start at different offsets in the port range.
+/// Returns a free loopback address, for a process that must be told its port. No other test gets the same address while that
+/// process restarts, not even one in another test process.
 pub fn free_address() -> SocketAddr {
-    static TAKEN: AtomicU16 = AtomicU16::new(0);
-    let begin = (std::process::id().wrapping_mul(7_919) % u32::from(PORTS)) as u16;
+    static PORTS_LEFT: Mutex<(Range<u16>, VecDeque<UdpSocket>)> = Mutex::new((0..0, VecDeque::new()));
+    let (left, claims) = &mut *PORTS_LEFT.lock().expect("no thread panics with the lock");
+    let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
     loop {
-        let step = TAKEN.fetch_add(1, Ordering::Relaxed);
-        let port = PORT_FIRST + begin.wrapping_add(step) % PORTS;
-        let address = SocketAddr::from(([127, 0, 0, 1], port));
-        if is_free(address) {
-            return address;
+        if let Some(free) = left.map(address).find(|address| is_free(*address)) {
+            return free;
+        }
+        let by_pid = (std::process::id().wrapping_mul(7_919) % u32::from(PORTS / BLOCK_PORTS)) as u16 * BLOCK_PORTS;
+        let first = PORT_FIRST + left.end.checked_sub(PORT_FIRST).unwrap_or(by_pid) % PORTS;
+        *left = first + BLOCK_PORTS..first + BLOCK_PORTS;
+        if let Ok(claim) = UdpSocket::bind(address(first)) {
+            left.start = first + 1;
+            claims.push_front(claim);
+            claims.truncate(BLOCKS_KEPT);
         }
     }
 }
