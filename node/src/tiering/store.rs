@@ -38,6 +38,11 @@ use super::{
 /// The longest time for which a backend call is assumed to still take effect after its caller has given up. Also the
 /// TTL of tombstones.
 const LATE_PUT_MAX: Duration = Duration::from_secs(6);
+/// How long a shared backend, or this node's disk, must have been given before a timeout counts as its failure. A request that
+/// has spent its time elsewhere says nothing about the backend.
+const SHARED_WAIT_MIN: Duration = Duration::from_millis(100);
+const DISK_WAIT_MIN: Duration = Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(crate) struct Store {
     backend: Backend,
@@ -413,12 +418,15 @@ impl Store {
         // A local disk can be slow but not unreachable, so only the request's deadline applies.
         let max = if self.is_shared() { self.call_timeout.max(time_limit::current()) } else { Duration::MAX };
         let (start, wait) = (Instant::now(), deadline.remaining().min(max));
-        let outcome = match tokio::time::timeout(wait, call).await {
-            Ok(outcome) => outcome,
-            Err(_) => Err(Error::Silent(format!("no answer within {} ms", wait.as_millis()))),
+        let wait_min = if self.is_shared() { SHARED_WAIT_MIN.min(max) } else { DISK_WAIT_MIN };
+        let (outcome, is_telling) = match tokio::time::timeout(wait, call).await {
+            Ok(outcome) => (outcome, true),
+            Err(_) => (Err(Error::Silent(format!("no answer within {} ms", wait.as_millis()))), wait >= wait_min),
         };
         self.stats.note(start.elapsed(), outcome.is_err());
-        self.record_result(outcome.as_ref().err().filter(|error| error.is_outage()));
+        if is_telling {
+            self.record_result(outcome.as_ref().err().filter(|error| error.is_outage()));
+        }
         outcome
     }
 
@@ -469,6 +477,27 @@ impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
         if let Some(store) = self.0 {
             store.expect_late_puts();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_backends::Settings;
+
+    use super::*;
+    use crate::tiering::Stores;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_timeouts_that_gave_the_disk_enough_time_open_the_breaker() {
+        let folder = tempfile::tempdir().unwrap();
+        let settings = Settings { file: Some(folder.path().into()), ..Settings::default() };
+        let stores = Stores::open(&settings, RowCodec::default()).unwrap();
+        let store = stores.require(Backend::File).unwrap();
+        for (wait, is_available) in [(DISK_WAIT_MIN / 10, true), (DISK_WAIT_MIN * 3 / 2, false)] {
+            let call = || store.call_guarded::<()>(Box::pin(std::future::pending()), Deadline::after(wait));
+            assert!(matches!(tokio::join!(call(), call(), call()), (Err(_), Err(_), Err(Error::Silent(_)))));
+            assert_eq!(store.check_available().is_ok(), is_available, "{wait:?}");
         }
     }
 }
