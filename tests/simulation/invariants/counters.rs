@@ -3,7 +3,10 @@
 
 use ringhold_router::simulated::Answer;
 
-use super::writes::{Histories, range_of};
+use super::{
+    stored::UNSYNCED_MS,
+    writes::{Histories, range_of},
+};
 use crate::{
     client::name,
     history::{Call, Event, value_of},
@@ -20,8 +23,9 @@ fn of_one(histories: &Histories<'_>, key: usize) -> Vec<String> {
         return Vec::new();
     }
     let events: Vec<&Event> = histories.events.iter().filter(|event| event.key == Some(key)).collect();
+    let end_ms = first_undoing_crash_ms(histories, &events).unwrap_or(u64::MAX);
     let mut found = Vec::new();
-    for event in &events {
+    for event in events.iter().filter(|event| event.ended_ms < end_ms) {
         let (sum, own) = match (&event.call, &event.response) {
             (Call::Increment, Answer::Counted(sum, _)) => (*sum, 1),
             (Call::Get { .. }, Answer::Miss) => (0, 0),
@@ -40,10 +44,24 @@ fn of_one(histories: &Histories<'_>, key: usize) -> Vec<String> {
             found.push(format!("{}: {sum} is not between {least} and {most}: {event:?}", name(key)));
         }
         let is_twin = |other: &Event| matches!(other.response, Answer::Counted(counted, _) if counted == sum);
-        let twin = others().find(|other| own == 1 && is_twin(other));
+        let twin = others().find(|other| own == 1 && other.ended_ms < end_ms && is_twin(other));
         if let Some(twin) = twin {
             found.push(format!("{}: {sum} came twice: {event:?} and {twin:?}", name(key)));
         }
     }
     found
+}
+
+/// Returns the time of the first crash that may have undone an increment which was acknowledged from memory.
+fn first_undoing_crash_ms(histories: &Histories<'_>, events: &[&Event]) -> Option<u64> {
+    let counted = || events.iter().filter(|event| matches!(event.response, Answer::Counted(..)));
+    let undoes = |at_ms: &u64| counted().any(|event| (event.began_ms..=event.ended_ms + UNSYNCED_MS).contains(at_ms));
+    histories
+        .world
+        .crashes_ms
+        .iter()
+        .copied()
+        .filter(undoes)
+        .min()
+        .filter(|_| histories.world.scenario.acks_from_memory)
 }

@@ -18,7 +18,7 @@ struct Change {
 }
 
 /// A write that is acknowledged from memory reaches the disks within this time.
-const UNSYNCED_MS: u64 = 1_500;
+pub(super) const UNSYNCED_MS: u64 = 1_500;
 
 pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     let mut found = Vec::new();
