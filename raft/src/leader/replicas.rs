@@ -23,6 +23,7 @@ pub(super) const PENDING_MAX: usize = 128;
 ///
 /// A range is skipped while one of its members is away, because its primary would have to exclude that member to fill a
 /// replica (rule L9). An `unsteady` node, which flaps or has a sick disk, gets only the ranges that have too few steady replicas for a write.
+/// A node that is giving up replicas does not grow beyond its planned number meanwhile, except for a range's second live replica.
 pub(super) fn additions(facts: &Facts<'_>, unsteady: &BTreeSet<NodeId>) -> Vec<Move> {
     let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
     for member in facts.state.ranges.iter().filter_map(|record| record.pending) {
@@ -40,6 +41,7 @@ pub(super) fn additions(facts: &Facts<'_>, unsteady: &BTreeSet<NodeId>) -> Vec<M
     let mut assignments: Vec<_> =
         facts.assignments().filter(|assignment| lacks(assignment) && !waits(assignment)).collect();
     assignments.sort_by_key(|assignment| facts.live_replicas(assignment.record));
+    let mut allowances = if assignments.is_empty() { BTreeMap::new() } else { allowances(facts, unsteady) };
     let mut moves = Vec::new();
     for assignment in assignments {
         if total >= PENDING_MAX {
@@ -51,14 +53,42 @@ pub(super) fn additions(facts: &Facts<'_>, unsteady: &BTreeSet<NodeId>) -> Vec<M
         }
         let has_capacity = |id: &NodeId| pending.get(id).is_none_or(|count| *count < PENDING_PER_NODE_MAX);
         let is_short = !facts.can_do_without(assignment.record, unsteady);
-        if let Some(to) = missing(facts, &assignment).filter(|id| is_short || !unsteady.contains(id)).find(has_capacity)
-        {
+        let is_urgent = is_short || facts.live_replicas(assignment.record) < 2;
+        let may_take =
+            |id: &NodeId| (is_short || !unsteady.contains(id)) && (is_urgent || allowances.get(id) != Some(&0));
+        if let Some(to) = missing(facts, &assignment).filter(may_take).find(has_capacity) {
+            allowances.entry(to).and_modify(|allowance| *allowance = allowance.saturating_sub(1));
             *pending.entry(to).or_default() += 1;
             total += 1;
             moves.push(Move { range: assignment.range, epoch: assignment.record.epoch, to });
         }
     }
     moves
+}
+
+/// Returns the nodes that are about to give up a replica, each with the number of replicas that it may get before then. A full node
+/// would evict to hold both. Only moves to nodes that give up nothing count, so no two nodes wait for each other.
+fn allowances(facts: &Facts<'_>, unsteady: &BTreeSet<NodeId>) -> BTreeMap<NodeId, usize> {
+    fn surplus(assignment: Assignment<'_>) -> impl Iterator<Item = NodeId> {
+        assignment.record.in_sync.iter().map(|member| member.node).filter(move |id| !assignment.wanted.contains(id))
+    }
+    let givers: BTreeSet<NodeId> = facts.assignments().flat_map(surplus).collect();
+    let proceeds = |assignment: &Assignment<'_>| {
+        let lacking = assignment.wanted.iter().filter(|id| !assignment.has_replica(**id)).count();
+        !facts.state.settings.moves_paused
+            && missing(facts, assignment).filter(|id| !givers.contains(id)).count() == lacking
+            && !assignment.wanted.iter().any(|id| unsteady.contains(id))
+            && !assignment.record.in_sync.iter().any(|member| facts.is_away(member.node))
+    };
+    let mut allowances: BTreeMap<NodeId, usize> =
+        facts.assignments().filter(proceeds).flat_map(surplus).map(|id| (id, 0)).collect();
+    for id in facts.assignments().flat_map(|assignment| assignment.wanted) {
+        allowances.entry(*id).and_modify(|allowance| *allowance += 1);
+    }
+    for member in facts.state.ranges.iter().flat_map(|record| record.in_sync.iter().chain(&record.pending)) {
+        allowances.entry(member.node).and_modify(|allowance| *allowance = allowance.saturating_sub(1));
+    }
+    allowances
 }
 
 /// Returns the planned nodes that lack a replica and can be filled now, in the plan's order. The primary sends the

@@ -88,3 +88,23 @@ fn pending_replicas_that_are_unwanted_or_cannot_be_filled_are_cancelled() {
         assert_eq!(changes(&cancellations(&world.facts())), expected, "{name}");
     }
 }
+
+#[test]
+fn a_node_gives_up_replicas_before_it_gets_more_than_its_planned_number() {
+    type Change = fn(&mut World);
+    let table: [(&str, &str, Change, &[&str]); 8] = [
+        ("it gives one up first", "14>13 13>12", |_| (), &["0:4"]),
+        ("that move is under way", "14>13+4 13>12", |_| (), &[]),
+        ("it still has the replica", "14>134 13>12", |_| (), &[]),
+        ("it has given it up", "14>14 13>12", |_| (), &["1:3"]),
+        ("it grows by one", "14>13 13>12 13>12", |_| (), &["0:4", "1:3"]),
+        ("that move cannot proceed", "14>13 13>12", |world| world.dies(4, 0), &["1:3"]),
+        ("two nodes trade", "12>13 13>12", |_| (), &["0:2", "1:3"]),
+        ("a last replica does not wait", "14>13 13>1", |_| (), &["1:3", "0:4"]),
+    ];
+    for (name, ranges, change, expected) in table {
+        let mut world = World::of(4, ranges);
+        change(&mut world);
+        assert_eq!(steps(&additions(&world.facts(), &[].into())), expected, "{name}");
+    }
+}
