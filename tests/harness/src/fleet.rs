@@ -438,12 +438,14 @@ impl Fleet {
     /// still lose data.
     pub async fn wait_refilled(&self, number: usize) {
         self.wait_ready(number).await;
-        let started = self.get_from_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
         wait::until("all replicas of all ranges", async || {
+            let own = self.get_from_node(number, "/health").await.expect("the node runs").json();
             let response = self.api().get("/api/cluster").await;
             let cluster = (response.status == 200).then(|| response.json())?;
-            (cluster["version"].as_u64() >= started && cluster["ranges"]["full"] == cluster["ranges"]["total"])
-                .then_some(())
+            // A view from before the node's start disagrees with the node about its replicas.
+            let row = cluster["nodes"].as_array()?.iter().find(|row| row["id"] == own["node"])?;
+            let is_current = row["ranges"] == own["primary_ranges"].as_u64()? + own["copy_ranges"].as_u64()?;
+            (is_current && cluster["ranges"]["full"] == cluster["ranges"]["total"]).then_some(())
         })
         .await;
     }
