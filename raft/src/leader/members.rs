@@ -85,7 +85,10 @@ pub(crate) fn are_votes_moving(shared: &Shared, leases: &LeasesReply) -> bool {
         leader: shared.leader().unwrap_or_default(),
         ..roles
     };
+    // The published status lags, and a node that reports ready must not list the old voters in it.
+    let is_published = shared.published_status().status.voters.iter().eq(&members.voters);
     *metrics.membership_config.log_id() > metrics.last_applied
+        || !is_published
         || matches!(next_step(&state, &members), Some(Step::AddLearner(_) | Step::Voters(_)))
 }
 
