@@ -96,6 +96,23 @@ async fn a_new_primary_acknowledges_nothing_that_its_predecessors_hanging_disk_c
 }
 
 #[tokio::test]
+async fn a_write_with_a_short_timeout_gets_no_other_write_refused() {
+    let mut rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
+    let router = rig.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "500")]).await;
+    let hurried = rig.fleet.api_of(router);
+    wait::until("the second router", async || (hurried.get("/readyz").await.status == 200).then_some(())).await;
+    let [first, second] = [0, 1].map(|at| json!({"key": rig.keys[0][at], "value": 1, "backend": "database"}));
+    rig.api.post("/api/cache/set", &first).await.ok();
+    rig.disks[0].set_stalled(true);
+    let response = hurried.post("/api/cache/set", &first).await;
+    assert!(response.status >= 500, "{}", response.text);
+    let mut patient = pin!(rig.api.post("/api/cache/set", &second));
+    assert!(timeout(UNANSWERED, &mut patient).await.is_err());
+    rig.disks[0].set_stalled(false);
+    patient.await.ok();
+}
+
+#[tokio::test]
 async fn memory_acks_are_refused_until_the_upgrade_ends() {
     let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "4")]).await;
     let refused = fleet.api().patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await;

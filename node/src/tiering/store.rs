@@ -41,7 +41,7 @@ const LATE_PUT_MAX: Duration = Duration::from_secs(6);
 /// How long a shared backend, or this node's disk, must have been given before a timeout counts as its failure. A request that
 /// has spent its time elsewhere says nothing about the backend.
 const SHARED_WAIT_MIN: Duration = Duration::from_millis(100);
-const DISK_WAIT_MIN: Duration = Duration::from_secs(1);
+pub(super) const DISK_WAIT_MIN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) struct Store {

@@ -8,7 +8,7 @@ use ringhold_engine::{Engine, RecordLocation, Rows, Unwritten};
 use ringhold_model::{Epoch, FeatureLevel, Version, config::Backend};
 use ringhold_rpc::Deadline;
 
-use crate::tiering::{Tiering, journal_folder};
+use crate::tiering::{Tiering, journal_folder, store::DISK_WAIT_MIN};
 
 /// Poll interval for records that have no row yet.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
@@ -108,8 +108,11 @@ async fn write_batch(
         return true;
     }
     let mut in_flight = InFlight { engine, records };
+    let is_hurried = deadline.remaining() < DISK_WAIT_MIN;
     let puts = match store.put(&rows, deadline).await {
         Ok(puts) => puts,
+        // This timeout says nothing about the disk, so other writes are not refused. The guard queues the records again.
+        Err(Error::Silent(_)) if is_hurried => return false,
         Err(error) => rows.iter().map(|_| Put::Refused(error.clone())).collect(),
     };
     let (mut refusal, mut orphaned_rows) = (None, Vec::new());
