@@ -96,6 +96,26 @@ async fn a_new_primary_acknowledges_nothing_that_its_predecessors_hanging_disk_c
 }
 
 #[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn a_new_primary_acknowledges_from_memory_while_the_backend_owes_deletions() {
+    let server = Server::redis().await;
+    let mut rig = Rig::start("redis", ["--redis-url", &format!("redis://{}", server.address)], "journal.db").await;
+    let items: Vec<_> = (0..50).map(|n| json!({"key": format!("gone:{n}"), "value": n})).collect();
+    rig.api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    let is_flushed = async || rig.api.get("/api/cache/write-behind").await.ok()["waiting_items"] == 0;
+    wait::until("the flush", async || is_flushed().await.then_some(())).await;
+    rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();
+    assert_eq!(server.ask("CONFIG SET min-replicas-to-write 1\r\n").unwrap(), "+OK\r\n");
+    let response = rig.api.post("/api/cache/invalidate", &json!({"pattern": "gone:*"})).await;
+    assert_eq!(response.status, 503, "{}", response.text);
+    rig.api.patch("/api/cluster/settings", &json!({"rehome_after_s": 1})).await.ok();
+    rig.fleet.kill(&[0]);
+    rig.write_all("after the crash").await;
+    rig.fleet.wait_refilled(1).await;
+    rig.wait_for_memory_acks().await;
+}
+
+#[tokio::test]
 async fn a_write_with_a_short_timeout_gets_no_other_write_refused() {
     let mut rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
     let router = rig.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "500")]).await;
@@ -267,17 +287,21 @@ impl Rig {
     /// Stalls the disks and writes all keys. The first write keeps the disks busy, because a killed process's unsynced
     /// files would survive in the page cache.
     async fn write_to_memory_alone(&self, value: &str) {
+        self.wait_for_memory_acks().await;
+        self.wait_synced().await;
+        self.stall(true);
+        for value in ["overwritten", "overwritten again", value] {
+            self.write_all(value).await;
+        }
+    }
+
+    async fn wait_for_memory_acks(&self) {
         wait::until("the new primaries to acknowledge from memory", async || {
             let waits = self.metric("disk_waits_total").await;
             self.write_all("synced").await;
             (self.metric("disk_waits_total").await == waits).then_some(())
         })
         .await;
-        self.wait_synced().await;
-        self.stall(true);
-        for value in ["overwritten", "overwritten again", value] {
-            self.write_all(value).await;
-        }
     }
 
     async fn write_all(&self, value: &str) {

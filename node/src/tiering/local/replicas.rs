@@ -58,6 +58,7 @@ struct SettleRequest {
     locations: Vec<(NamespaceId, u64)>,
     /// Whether all records must be written. If `locations` is not empty, this applies only to its first namespace.
     all: bool,
+    /// With `all` and a namespace, whether deletions from a shared backend are awaited too. Older releases always await them.
     removals: bool,
 }
 
@@ -210,14 +211,17 @@ pub(crate) async fn ready(tiering: &Tiering, changes: Vec<Change>) -> Vec<Change
 }
 
 /// Returns the members of `ranges`, including this node, whose disks are not up to date with a space by the deadline.
+/// `with_backend` also waits for their deletions from a shared backend.
 pub(super) async fn lagging_members(
     tiering: &Tiering,
     space: (NamespaceId, Backend),
     ranges: &BTreeSet<RangeId>,
+    with_backend: bool,
     deadline: Deadline,
 ) -> BTreeSet<NodeId> {
     let members = members_of(&tiering.base.control.state(), ranges).collect();
-    ask_once(tiering, members, &SettleRequest::of_space(space), deadline).await
+    let request = SettleRequest { removals: with_backend, ..SettleRequest::of_space(space) };
+    ask_once(tiering, members, &request, deadline).await
 }
 
 /// Returns the nodes that do not confirm a request. No client waits for them, so they are not reported to the leader.
@@ -271,7 +275,12 @@ async fn settle(tiering: &Tiering, request: &SettleRequest, deadline: Deadline) 
     match request.locations.first() {
         Some(&(namespace, _)) if request.all => {
             write_owed(tiering, engine, &engine.unwritten_in(namespace, backend), deadline).await?;
-            removals::settled_in(tiering, namespace, backend, deadline).await
+            match tiering.stores.store_of(backend.into()) {
+                Some(store) if store.is_shared() && !request.removals => {
+                    removals::settled(tiering, Rows::Journal, deadline).await
+                }
+                _ => removals::settled_in(tiering, namespace, backend, deadline).await,
+            }
         }
         Some(_) => {
             let locations: Vec<_> = request

@@ -51,8 +51,7 @@ pub(super) async fn run(tiering: &Tiering) {
         let state = states.borrow_and_update().clone();
         let engine = tiering.engine();
         let unconfirmed = engine.map(|engine| notice(tiering, engine, &state));
-        join_all(unconfirmed.into_iter().flatten().map(|(space, ranges)| confirm(tiering, &state, space, ranges)))
-            .await;
+        join_all(unconfirmed.into_iter().flatten().map(|(space, ranges)| confirm(tiering, space, ranges))).await;
         let is_done = engine.is_some() && tiering.takeovers.0.lock().unconfirmed.is_empty();
         tokio::select! {
             biased;
@@ -85,8 +84,10 @@ fn notice(tiering: &Tiering, engine: &Engine, state: &ClusterState) -> BTreeMap<
 }
 
 /// Asks the members of `ranges` about a space, and keeps only the ranges with a disk that is behind.
-async fn confirm(tiering: &Tiering, state: &ClusterState, space: Space, mut ranges: BTreeSet<RangeId>) {
-    let lagging = lagging_members(tiering, space, &ranges, Deadline::after(CALL_TIMEOUT)).await;
+async fn confirm(tiering: &Tiering, space: Space, mut ranges: BTreeSet<RangeId>) {
+    let lagging = lagging_members(tiering, space, &ranges, false, Deadline::after(CALL_TIMEOUT)).await;
+    // A member may have been excluded meanwhile.
+    let state = tiering.base.control.state();
     ranges.retain(|range| {
         let mut members =
             state.range(*range).into_iter().flat_map(|record| record.in_sync.iter().chain(&record.pending));

@@ -133,7 +133,7 @@ async fn confirm(tiering: &Tiering, space: Space, failures: Failures, open: &BTr
     let has_failure = |range: RangeId| failures.contains_key(&None) || failures.contains_key(&Some(range));
     let led: Vec<_> = state.primaries_of(me).filter(|(range, _)| has_failure(*range)).collect();
     let ranges = led.iter().map(|(range, _)| *range).collect();
-    let lagging = lagging_members(tiering, space, &ranges, Deadline::after(CALL_TIMEOUT)).await;
+    let lagging = lagging_members(tiering, space, &ranges, true, Deadline::after(CALL_TIMEOUT)).await;
     let doubtful = led.into_iter().filter(|(range, record)| {
         !open.contains(&(*range, record.epoch))
             || !state.standbys(*range).is_empty()
