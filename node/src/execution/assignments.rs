@@ -140,6 +140,8 @@ impl Assignments {
                 let calls = connection.calls_here();
                 group.closed_calls += calls;
                 connection.moved_calls += calls;
+                // The last check may be from before the load that adds a worker, so only the order below counts.
+                connection.is_busy = true;
                 all.push(((traffic, id), connection));
             }
         }
@@ -244,6 +246,20 @@ mod tests {
         call();
         drop(open);
         assert_eq!(all.calls(Traffic::Router), [5, 1]);
+    }
+
+    #[tokio::test]
+    async fn a_surge_is_spread_evenly_although_few_connections_were_busy_before() {
+        let all = workers(4);
+        all.spread_over(1);
+        let open = [(); 16].map(|()| all.assign(Traffic::Router));
+        for _ in 0..2 {
+            (0..BUSY_CALLS_MIN).for_each(|_| open[..3].iter().for_each(Assignment::count_call));
+            all.check_idle(0);
+        }
+        open.iter().for_each(Assignment::count_call);
+        all.spread_over(4);
+        assert_eq!([0, 1, 2, 3].map(|worker| open.iter().filter(|one| one.worker() == worker).count()), [4; 4]);
     }
 
     #[tokio::test]
