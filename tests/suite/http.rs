@@ -112,12 +112,19 @@ async fn the_404_of_a_near_miss_names_the_right_route() {
         ("GET", "/api/cache/user:1", "GET /api/cache/get/{key}"),
         ("PUT", "/api/cache/user:1", "POST /api/cache/set"),
         ("DELETE", "/api/cache/user:1", "DELETE /api/cache/delete/{key}"),
+        ("DELETE", "/api/cache/keys/user:1", "DELETE /api/cache/delete/{key}"),
     ] {
         let body = api.send(api.request(method(name), path)).await.refused(404, "not_found");
         assert_eq!(body["hint"], format!("Did you mean {meant}?"), "{name} {path}");
         assert_eq!(body["detail"], "Not Found");
     }
-    for path in ["/api", "/api/cache/", "/api/cache/analytics/nothing", "/api/cluster/nodes/9/stop"] {
+    for path in [
+        "/api",
+        "/api/cache/",
+        "/api/cache/analytics/nothing",
+        "/api/cache/clear/sessions",
+        "/api/cluster/nodes/9/stop",
+    ] {
         assert_eq!(api.get(path).await.refused(404, "not_found").get("hint"), None, "{path}");
     }
 }

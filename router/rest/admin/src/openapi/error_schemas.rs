@@ -94,6 +94,7 @@ fn error() -> ObjectBuilder {
                     "With the code `incomplete`, the number of items deleted so far. It is safe to retry the request.",
                 ),
             ),
+            optional("hint", text("For people, what to try instead, such as the route that was probably meant.")),
             optional("coverage", named("Coverage")),
             optional("complete", boolean("Present only with the code `incomplete`, and always false.")),
         ],

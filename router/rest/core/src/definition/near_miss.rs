@@ -57,7 +57,10 @@ fn closest(endpoints: &[Signature], method: &Method, path: &str) -> Vec<Signatur
         return Vec::new();
     }
     let mut guesses = vec![path.to_owned()];
-    guesses.extend(PREFIXES.iter().map(|prefix| format!("{prefix}{bare}")));
+    // `/api/cache/keys/…` means an item, not an API key.
+    if !path.starts_with("/api/cache/keys/") {
+        guesses.extend(PREFIXES.iter().map(|prefix| format!("{prefix}{bare}")));
+    }
     // The last path parameter, which is usually the key, may be missing.
     let with_parameter: Vec<String> = guesses.iter().map(|guess| format!("{guess}/_")).collect();
     guesses.extend(with_parameter);
@@ -74,8 +77,10 @@ fn is_typo(path: &str, route: &str) -> bool {
 /// Corrects a path with a misplaced key, such as `/api/cache/{key}` or `/api/cache/set/{key}`.
 fn item_path(method: &Method, path: &str) -> Option<String> {
     let rest = path.strip_prefix(CACHE_PREFIX)?.strip_prefix('/')?;
+    let rest = rest.strip_prefix("keys/").unwrap_or(rest);
     if let Some((operation, _)) = rest.split_once('/') {
-        return Some(format!("{CACHE_PREFIX}/{operation}"));
+        // Without the rest of its path, an operation such as `clear` would do more than was meant.
+        return (operation == "set").then(|| format!("{CACHE_PREFIX}/set"));
     }
     match method.as_str() {
         "GET" | "HEAD" => Some(format!("{CACHE_PREFIX}/get/{rest}")),
