@@ -74,8 +74,7 @@ fn section(state: &ClusterState, owner: Owner<NamespaceId>, section: Section, is
         Some((field.name(), Item::Value(field.with_unit(value))))
     };
     // During an upgrade, the document may be applied through a router that does not know the newest fields.
-    let is_known = |field: &Field| !field.is_mapped() || field.level() <= state.level;
-    section.fields().filter(|field| !field.is_temporary() && is_known(field)).filter_map(entry).collect()
+    section.fields().filter(|field| !field.is_temporary() && state.knows(*field)).filter_map(entry).collect()
 }
 
 fn write_yaml(out: &mut String, entries: &Entries<'_>, indentation: usize) {

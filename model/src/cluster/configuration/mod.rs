@@ -230,6 +230,11 @@ impl ClusterState {
         self.own_value(Owner::Cluster, field).unwrap_or_else(|| field.built_in())
     }
 
+    /// Returns whether every release that may run at the cluster's feature level has this setting.
+    pub fn knows(&self, field: Field) -> bool {
+        !field.is_mapped() || field.level() <= self.level
+    }
+
     /// Gives [this cluster's default](Self::default_of) to the settings that a document unsets, or with `prune` omits.
     #[doc(hidden)]
     pub fn fill_in_defaults(&self, desired: &mut Desired, prune: bool) {

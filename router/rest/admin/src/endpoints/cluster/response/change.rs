@@ -43,7 +43,7 @@ impl PartialSchema for MappedSettings {
     }
 }
 
-/// Returns the schema of an object with these numbers and switches. Those of a patch may be missing or null.
+/// Returns the schema of an object with these numbers and switches. Each may be missing, and in a patch also null.
 pub(in crate::endpoints::cluster) fn settings_schema(
     fields: impl Iterator<Item = Field>,
     is_patch: bool,
@@ -60,15 +60,16 @@ pub(in crate::endpoints::cluster) fn settings_schema(
             Value::Bool(_) => of_type(Type::Boolean),
             _ => of_type(Type::Integer).minimum(Some(minimum)).maximum(Some(maximum.min(EXACT_MAX))),
         };
-        let object = object.property(field.name(), schema);
-        if is_patch { object } else { object.required(field.name()) }
+        object.property(field.name(), schema)
     })
 }
 
 impl ClusterSettings {
     pub(in crate::endpoints::cluster) fn of(state: &ClusterState) -> Self {
         let entry = |field: Field| (field.name().to_owned(), field.plain(state.cluster_value(field)));
-        Self { mapped: MappedSettings(Field::mapped().map(entry).collect()), ..Self::from(&state.settings) }
+        // A program may send the settings back, which would be refused during an upgrade if they included newer ones.
+        let known = Field::mapped().filter(|field| state.knows(*field));
+        Self { mapped: MappedSettings(known.map(entry).collect()), ..Self::from(&state.settings) }
     }
 }
 
