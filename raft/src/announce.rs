@@ -62,11 +62,17 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
     }
 }
 
-/// Returns the peers that every round must reach: the leader and the voters, and those about which this node warns.
+/// Returns the peers that every round must reach: the leader, the voters, some seeds, and those about which this node warns.
 fn essential_peers(shared: &Shared) -> BTreeSet<String> {
     let status = &shared.published_status().status;
     let voters = status.voters.iter().chain(&status.leader).filter_map(|node| shared.book.rpc_address(*node));
     let mut essential: BTreeSet<_> = voters.collect();
+    // After a restart of all nodes, only the configured addresses may still be right.
+    if !shared.is_ready() {
+        essential.extend(
+            configured_addresses(shared).iter().choose_multiple(&mut rand::rng(), DRAWN_PEERS).into_iter().cloned(),
+        );
+    }
     essential.extend(shared.diagnosis.foreign_peers.lock().iter().cloned());
     essential.extend(shared.diagnosis.mismatches.lock().keys().cloned());
     essential
