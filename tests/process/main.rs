@@ -45,6 +45,7 @@ mod resources;
 mod restarts;
 mod returns;
 mod rollouts;
+mod router_memory;
 mod secret;
 mod settings;
 mod sick_disks;

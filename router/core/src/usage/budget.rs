@@ -29,6 +29,8 @@ use super::{
 /// The sixths of the budget from which it is short, and up to which a request may go on that others wait for.
 const SHORT_SIXTHS: usize = 4;
 const BLOCKED_SIXTHS: usize = 5;
+/// The sixths of the budget up to which memory may be taken only to make requests faster.
+const PLENTIFUL_SIXTHS: usize = 2;
 /// A namespace holds little if it has at most the budget divided by this.
 const LITTLE_DIVISOR: usize = 64;
 /// The part of the budget that is kept for namespaces that hold little, as a divisor.
@@ -122,6 +124,10 @@ impl Budget {
     pub(super) fn is_blocked_by(&self, waiting: usize, more: usize) -> bool {
         let used = self.used.load(SeqCst);
         waiting >= self.of_requests(used) / 2 && !self.exceeds(used.saturating_add(more), BLOCKED_SIXTHS)
+    }
+
+    pub(super) fn is_plentiful(&self, used: usize) -> bool {
+        !self.exceeds(used, PLENTIFUL_SIXTHS)
     }
 
     fn exceeds(&self, used: usize, sixths: usize) -> bool {

@@ -125,7 +125,7 @@ impl Reservation {
         let more = bytes.saturating_sub(self.counted);
         let is_plentiful = self.holder.as_ref().is_none_or(|holder| {
             let budget = &holder.usage.budget;
-            budget.used.load(Relaxed).saturating_add(more) <= budget.limit / 3
+            budget.is_plentiful(budget.used.load(Relaxed).saturating_add(more))
         });
         if is_plentiful {
             self.resize_anyway(bytes.max(self.bytes));

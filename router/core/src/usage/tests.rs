@@ -196,6 +196,15 @@ fn open_connections_take_their_memory_off_the_budget() {
     assert!(connection(&usage, 1, 10).is_ok());
 }
 
+#[test]
+fn optional_memory_leaves_room_for_requests_beside_many_connections() {
+    let usage = usage();
+    let _open: Vec<_> = (0..3_000).map(|_| budget::OpenConnection::count(usage.clone())).collect();
+    let mut kept = connection(&usage, 1, 0).unwrap();
+    while kept.grow_if_plentiful(kept.bytes() + MIB) {}
+    assert!(kept.bytes() > 0 && connection(&usage, 1, 5).is_ok());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_request_that_can_never_fit_is_refused_at_once() {
     let (usage, start) = (usage(), tokio::time::Instant::now());

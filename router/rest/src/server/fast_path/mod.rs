@@ -12,7 +12,7 @@ mod head;
 #[cfg(test)]
 mod tests;
 
-use std::{io, mem};
+use std::{io, mem, time::Duration};
 
 use bytes::Buf;
 use http::{
@@ -29,7 +29,7 @@ use ringhold_router_core::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
-    time::Instant,
+    time::{Instant, timeout},
 };
 
 use self::{
@@ -44,6 +44,9 @@ const COPIED_BYTES_MAX: usize = 16 * 1024;
 
 /// The capacity in bytes of a connection's buffers that is kept between requests without counting against the budget.
 const KEPT_BYTES_MAX: usize = 12 * 1024;
+
+/// The time for which an idle connection keeps larger buffers.
+const KEPT_FOR: Duration = Duration::from_secs(1);
 
 /// The state that the fast path keeps between the requests of a connection.
 #[derive(Default)]
@@ -82,7 +85,14 @@ impl FastPath {
                     if !io.inbox.is_empty() {
                         io.activity.heard();
                     }
-                    if std::future::poll_fn(|context| io.poll_fill(self.expected, context)).await? > 0 {
+                    let is_keeping = self.kept.is_some() && io.inbox.is_empty();
+                    let reading = std::future::poll_fn(|context| io.poll_fill(self.expected, context));
+                    let Ok(read) = (if is_keeping { timeout(KEPT_FOR, reading).await } else { Ok(reading.await) })
+                    else {
+                        self.free(io);
+                        continue;
+                    };
+                    if read? > 0 {
                         continue;
                     }
                     return Ok(if io.inbox.is_empty() { Exit::Close } else { Exit::NeedsHyper });
@@ -115,6 +125,8 @@ impl FastPath {
             let kept_bytes = io.inbox.capacity().max(self.expected) + self.out.capacity();
             if kept_bytes > KEPT_BYTES_MAX {
                 self.keep_or_free(io, kept_bytes);
+            } else if self.kept.is_some() {
+                self.kept = None;
             }
         }
     }
@@ -126,9 +138,14 @@ impl FastPath {
         let kept = self.kept.get_or_insert_default();
         kept.reassign();
         if !kept.grow_if_plentiful(bytes) {
-            (self.kept, self.expected, self.out) = (None, 0, Vec::new());
-            io.inbox = io.inbox[..].into();
+            self.free(io);
         }
+    }
+
+    #[cold]
+    fn free<S>(&mut self, io: &mut TimedIo<S>) {
+        (self.kept, self.expected, self.out) = (None, 0, Vec::new());
+        io.inbox = io.inbox[..].into();
     }
 
     /// Sends a response, and returns whether the connection stays open.
