@@ -11,7 +11,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use ringhold_router_core::connections::{BUFFER_BYTES, TimedIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// The longest body, in bytes, that is returned as a single frame.
+/// The longest body, in bytes, that is returned as a single frame if it has arrived.
 const WHOLE_BYTES_MAX: usize = 4 * BUFFER_BYTES;
 
 /// The unread part of a request body.
@@ -32,12 +32,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for UnreadBody<'_, S> {
         if self.left == 0 {
             return Poll::Ready(None);
         }
-        let wanted = if self.left <= WHOLE_BYTES_MAX { self.left } else { BUFFER_BYTES };
+        let mut wanted = if self.left <= WHOLE_BYTES_MAX { self.left } else { BUFFER_BYTES };
         while self.io.inbox.len() < wanted {
             // Grow beyond one buffer only after the client has filled it, so that a large `Content-Length` alone
             // allocates little.
             let room = if self.io.inbox.len() < BUFFER_BYTES { wanted.min(BUFFER_BYTES) } else { wanted };
-            if ready!(self.io.poll_fill(room, context)).map_err(axum::Error::new)? == 0 {
+            let read = self.io.poll_fill(room, context);
+            if read.is_pending() && self.io.inbox.len() >= BUFFER_BYTES {
+                // The reader counts only what it is given against the router's memory.
+                wanted = self.io.inbox.len();
+            } else if ready!(read).map_err(axum::Error::new)? == 0 {
                 return Poll::Ready(Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::UnexpectedEof)))));
             }
         }
@@ -81,5 +85,10 @@ mod tests {
         client.write_all(&vec![b' '; WHOLE_BYTES_MAX - 1]).await.unwrap();
         let whole = body.frame().await.unwrap().unwrap().into_data().unwrap();
         assert_eq!(whole.len(), WHOLE_BYTES_MAX);
+
+        body.left = WHOLE_BYTES_MAX;
+        client.write_all(&vec![b' '; WHOLE_BYTES_MAX - 1]).await.unwrap();
+        let part = body.frame().now_or_never().expect("a stalled upload returns what it has sent");
+        assert_eq!((part.unwrap().unwrap().into_data().unwrap().len(), body.left), (WHOLE_BYTES_MAX - 1, 1));
     }
 }
