@@ -112,12 +112,7 @@ impl Request {
         let (since, request_timeout) = (Instant::now(), self.holder.usage.request_timeout());
         let _place = queue.enter(self.clients_hang_up, since);
         let waiting = async {
-            let mut locking = pin!(queue.first.lock());
-            let first = match timeout(FIRST_FOR, &mut locking).await {
-                Ok(first) => first,
-                Err(_) if try_hold(self.more) => return true,
-                Err(_) => locking.await,
-            };
+            let Some(first) = self.lock_or_pass(&queue.first).await else { return true };
             if queue.sheds(since.elapsed(), request_timeout) {
                 return false;
             }
@@ -147,7 +142,7 @@ impl Request {
         let _held = Held(queue, self.held);
         // The first request may have counted on this one to release its memory.
         usage.budget.released.notify_waiters();
-        let first = queue.first_holder.lock().await;
+        let Some(first) = self.lock_or_pass(&queue.first_holder).await else { return };
         let is_blocked = || {
             let waiting = queue.held.load(SeqCst);
             usage.budget.is_blocked_by(waiting, self.more) || usage.allows(&account.tenant, waiting, self.more)
@@ -155,6 +150,18 @@ impl Request {
         if timeout(FIRST_FOR, self.grow(&is_blocked)).await.is_err() {
             drop(first);
             self.grow(&is_blocked).await;
+        }
+    }
+
+    /// Waits to be the first of a queue. Returns `None` if the request has got its memory before that, ahead of larger ones.
+    async fn lock_or_pass<'q>(&self, first: &'q tokio::sync::Mutex<()>) -> Option<tokio::sync::MutexGuard<'q, ()>> {
+        let mut locking = pin!(first.lock());
+        loop {
+            match timeout(FIRST_FOR, &mut locking).await {
+                Ok(first) => return Some(first),
+                Err(_) if try_hold(self.more) => return None,
+                Err(_) => {}
+            }
         }
     }
 

@@ -204,9 +204,12 @@ pub(crate) fn note_selector(tags: &[&str], pattern: Option<&str>) {
 }
 
 /// Notes that the current request has waited for another client. That says nothing about the cluster, so it does not count
-/// in the slow log, the latency histograms or the durations of `top`.
+/// in the slow log, the latency histograms, the durations of `top` or the wait for memory.
 pub(crate) fn note_wait(time: Duration) {
-    with_meter(|meter| *meter.current.waited.get_or_insert_default() += time);
+    with_meter(|meter| {
+        *meter.current.waited.get_or_insert_default() += time;
+        meter.asked_ns = meter.asked_ns.saturating_add(time.as_nanos() as u64);
+    });
 }
 
 /// Deducts from the duration of the request that has just finished the time that it has waited for another client.

@@ -149,6 +149,29 @@ async fn a_small_request_passes_many_large_ones_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_small_request_passes_many_large_ones_once_it_fits() {
+    let usage = usage();
+    let mut held = connection(&usage, Share::NO_NAMESPACE.0, 63).unwrap();
+    let releasing = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        held.resize_anyway(50 * MIB);
+    };
+    let uploads = join_all([30; 20].into_iter().chain([2]).map(|mebibytes| upload(&usage, mebibytes)));
+    assert_eq!(tokio::join!(uploads, releasing).0[20], Ok(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_for_another_client_leaves_the_wait_for_memory_whole() {
+    let (usage, waited) = (usage(), Duration::from_secs(4));
+    let reading = async {
+        meter::with_meter(|meter| meter.asked_ns = meter.since_ns - waited.as_nanos() as u64);
+        requests::note_wait(waited);
+        hold_in_turn(30 * MIB).await
+    };
+    assert_eq!(tokio::join!(biased; upload(&usage, 55), usage.meter(None, reading)), (Ok(0), Ok(())));
+}
+
+#[tokio::test(start_paused = true)]
 async fn requests_that_hold_memory_do_not_wait_for_each_other() {
     let usage = usage();
     let grow = async || {

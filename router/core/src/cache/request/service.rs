@@ -207,17 +207,19 @@ impl Cache {
         let has_users_key = || ops.places() > 0 && namespace != OWN_NAMESPACE;
         usage::note_key(|| has_users_key().then(|| ops.subject(0)).flatten().map(|subject| subject.key));
         let (mut lost, mut memory) = (Vec::new(), memory::Outcomes::default());
-        let mut deliver =
-            |memory: &mut memory::Outcomes, at: usize, outcome: Outcome<'_>| match memory.hold(ops, at, &outcome) {
-                Ok(false) => {}
-                Ok(true) => {
-                    if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
-                        lost.push(at);
-                    }
-                    on_outcome(at, outcome);
+        let mut deliver = |memory: &mut memory::Outcomes, at: usize, outcome: Outcome<'_>| match memory
+            .hold(ops, at, &outcome)
+        {
+            Ok(false) => {}
+            Ok(true) => {
+                if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_) | Reason::OutOfMemory(_)))
+                {
+                    lost.push(at);
                 }
-                Err(failure) => on_outcome(at, Outcome::Failed(failure)),
-            };
+                on_outcome(at, outcome);
+            }
+            Err(failure) => on_outcome(at, Outcome::Failed(failure)),
+        };
         let scope = Scope { namespace, reads, deadline };
         self.dispatcher.execute(scope, ops, &mut |at, outcome| deliver(&mut memory, at, outcome)).await;
         if let Some(dropped @ (_, bytes)) = memory.dropped.take() {
