@@ -2,6 +2,7 @@
 
 use std::{
     io,
+    iter::{repeat, zip},
     net::SocketAddr,
     sync::Arc,
     thread,
@@ -57,11 +58,22 @@ const FOREVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 /// The longest time for which a stop waits for the reader of the access log.
 const ACCESS_LOG_WAIT: Duration = Duration::from_secs(3);
 
+/// The most connections on the probe port.
+const PROBE_SLOTS_MAX: usize = 64;
+
 /// The listeners of one worker.
 #[derive(Debug, Default)]
 struct Listeners {
     rest: Vec<std::net::TcpListener>,
+    probes: Vec<std::net::TcpListener>,
     redis: Vec<std::net::TcpListener>,
+}
+
+/// The connection slots of the clients' ports, and those of the probe port.
+#[derive(Clone, Debug)]
+struct Limiters {
+    clients: ConnectionLimiter,
+    probes: ConnectionLimiter,
 }
 
 /// The state that all workers share.
@@ -136,11 +148,11 @@ impl Router {
         Ok(Self { trusted: Trusted::load(trust, &self.options)?, ..self })
     }
 
-    /// Serves the REST API on a second port too. A surge of new connections fills only its own port's listen queue, so
+    /// Serves the REST API on a second port too. Clients fill only their own port's listen queue and connection slots, so
     /// probes and operators still get through on the other.
     pub fn with_probe_port(mut self, port: u16) -> Result<Self, BuildError> {
         let address = SocketAddr::new(self.address.ip(), port);
-        bind(&mut self.listeners, address, self.options.is_localhost, |all| &mut all.rest)?;
+        bind(&mut self.listeners, address, self.options.is_localhost, |all| &mut all.probes)?;
         Ok(self)
     }
 
@@ -171,9 +183,13 @@ impl Router {
             write_stall: shared.options.patience.write_stall,
             grace: shared.options.grace,
         };
-        let files = OpenFiles::new(shared.options.open_files_max, shared.options.workers, shared.admission.is_on);
+        let has_probes = listeners.iter().any(|own| !own.probes.is_empty());
+        let probe_slots = if has_probes { PROBE_SLOTS_MAX.min(shared.options.open_files_max / 16) } else { 0 };
+        let files =
+            OpenFiles::new(shared.options.open_files_max - probe_slots, shared.options.workers, shared.admission.is_on);
         let slots = shared.options.connections_max.min(files.for_clients(shared.options.nodes.len()));
-        let limiter = ConnectionLimiter::new(slots, shared.options.connections_per_address_max).within(&files);
+        let clients = ConnectionLimiter::new(slots, shared.options.connections_per_address_max).within(&files);
+        let limiters = Limiters { clients, probes: ConnectionLimiter::new(probe_slots, 0) };
         let common = Common {
             rest: Arc::new(ringhold_rest::Common::new(&shared)),
             redis: Arc::default(),
@@ -185,10 +201,10 @@ impl Router {
         let poll_cancel = CancellationToken::new();
         let ran = thread::scope(|scope| {
             let spawn = |(at, listeners)| {
-                let (common, tls, limiter, cancel) = (common.clone(), tls.clone(), limiter.clone(), cancel.clone());
+                let (common, tls, limiters, cancel) = (common.clone(), tls.clone(), limiters.clone(), cancel.clone());
                 let worker = thread::Builder::new().name(format!("router-{at}"));
                 worker.spawn_scoped(scope, move || {
-                    run_worker(common, (at == 0, listeners), tls, (serving, limiter), cancel)
+                    run_worker(common, (at == 0, listeners), tls, (serving, limiters), cancel)
                 })
             };
             let workers = listeners.into_iter().enumerate().map(spawn).collect::<io::Result<Vec<_>>>();
@@ -199,7 +215,7 @@ impl Router {
                     tokio::select! {
                         () = follow_cluster(&shared, poll_cancel.clone()) => {}
                         () = trusted.follow(&shared) => {}
-                        () = reserve_files(&limiter, slots, files, &view) => {}
+                        () = reserve_files(&limiters.clients, slots, files, &view) => {}
                     }
                 });
             });
@@ -253,14 +269,14 @@ fn run_worker(
     common: Common,
     (is_first, listeners): (bool, Listeners),
     tls: Option<Arc<Tls>>,
-    (serving, limiter): (ServeOptions, ConnectionLimiter),
+    (serving, limiters): (ServeOptions, Limiters),
     cancel: CancellationToken,
 ) -> io::Result<()> {
     let shared = common.shared;
     let runtime = fair::worker_runtime_with(runtime::Builder::new_current_thread().enable_all(), common.shed_after)?;
     shared.usage.overload().add_worker(runtime.handle());
     runtime.block_on(async {
-        let [rest, redis] = [listeners.rest, listeners.redis]
+        let [rest, probes, redis] = [listeners.rest, listeners.probes, listeners.redis]
             .map(|listeners| listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<Vec<_>>>());
         let router = RouterId(rand::random());
         let (delay, inside) = (shared.options.shutdown_delay, shared.options.inside.clone());
@@ -276,7 +292,7 @@ fn run_worker(
         let routers = Routers { shared: &shared, cache: &cache };
         let api = Arc::new(Api::new(shared.clone(), cache.clone(), common.rest, router));
         let serve_rest =
-            |listener| api.clone().serve_listener(listener, tls.clone(), serving, limiter.clone(), stop.clone());
+            |(listener, limiter)| api.clone().serve_listener(listener, tls.clone(), serving, limiter, stop.clone());
         // Redis has no idle timeout by default, and connection pools and subscribers rely on that.
         let without_idle_timeout = ServeOptions { idle_timeout: FOREVER, ..serving };
         let serve_redis = |listener| {
@@ -284,11 +300,12 @@ fn run_worker(
                 listener,
                 tls.clone(),
                 without_idle_timeout,
-                limiter.clone(),
+                limiters.clients.clone(),
                 stop.clone(),
             )
         };
-        let (rest, redis) = (rest?.into_iter().map(serve_rest), redis?.into_iter().map(serve_redis));
+        let rest = zip(rest?, repeat(limiters.clients.clone())).chain(zip(probes?, repeat(limiters.probes.clone())));
+        let (rest, redis) = (rest.map(serve_rest), redis?.into_iter().map(serve_redis));
         let serving = async {
             let subscriptions = redis_front.listen();
             tokio::select! {

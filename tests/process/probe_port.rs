@@ -1,8 +1,8 @@
-//! A router's second port, on which probes get through while clients fill the first one's listen queue.
+//! A router's second port, on which probes get through while clients fill the first one.
 
 use std::time::Duration;
 
-use ringhold_harness::{fleet::Fleet, process::free_address, wait};
+use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, resp::Client, wait};
 use rustix::process::Signal;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -31,4 +31,21 @@ async fn a_probe_connects_while_the_clients_listen_queue_is_full() {
     let mut response = String::new();
     timeout(wait::TIMEOUT, probe.read_to_string(&mut response)).await.unwrap().unwrap();
     assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+}
+
+#[tokio::test]
+async fn a_probe_is_served_while_subscribers_have_all_connection_slots() {
+    let (mut fleet, probes) = (Fleet::prepare(1), free_address());
+    fleet.start_nodes(&[0]);
+    let flags = ["--workers", "1", "--redis-port", "0", "--probe-port", &probes.port().to_string()];
+    fleet.start_router_with(&flags, &[("RINGHOLD_MAX_CONNECTIONS", "4")]).await;
+    fleet.wait_healthy().await;
+    let mut subscribers = Vec::new();
+    for _ in 0..4 {
+        let mut subscriber = Client::connect(fleet.routers()[0].redis()).await;
+        assert!(subscriber.call("SUBSCRIBE news").await.contains("subscribe"));
+        subscribers.push(subscriber);
+    }
+    let probe = timeout(wait::TIMEOUT, Api::new(format!("http://{probes}")).get("/livez")).await;
+    assert_eq!(probe.expect("the probe is served").status, 200);
 }
