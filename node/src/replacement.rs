@@ -18,7 +18,7 @@ use crate::base::Base;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest wait of a stopping node for votes to move. A leader of an earlier release does not move them.
 const VOTES_MAX: Duration = Duration::from_secs(3);
-/// A new node that has its own replicas stops waiting after this long without a change of the cluster state, so that the
+/// A new node that has its own replicas stops waiting for others after this long without a change of the ranges, so that the
 /// stalled fill of another node cannot keep it unready.
 const STALL_MAX: Duration = Duration::from_secs(30);
 
@@ -26,13 +26,13 @@ const STALL_MAX: Duration = Duration::from_secs(30);
 /// living nodes are restored. Returns at once on any other node.
 pub(crate) async fn take_over(base: &Base) {
     base.wait_until_applied(1).await;
-    let (mut applied, mut changed_at) = (0, Instant::now());
+    let (mut known, mut changed_at) = (base.control.state(), Instant::now());
     while base.is_newcomer() {
         let state = base.control.state();
-        if state.applied != applied || !base.is_filled() {
-            (applied, changed_at) = (state.applied, Instant::now());
+        if state.ranges != known.ranges || !base.is_filled() {
+            (known, changed_at) = (state, Instant::now());
         }
-        if base.is_filled() && (changed_at.elapsed() >= STALL_MAX || has_settled(base).await) {
+        if base.is_filled() && has_settled(base, changed_at.elapsed()).await {
             return base.set_newcomer(false);
         }
         sleep(POLL_INTERVAL).await;
@@ -61,9 +61,15 @@ pub(crate) async fn wait_for_votes(base: &Base) {
     }
 }
 
-async fn has_settled(base: &Base) -> bool {
+/// Returns whether nothing is left to wait for, after the ranges have not changed for `stalled`.
+async fn has_settled(base: &Base, stalled: Duration) -> bool {
+    // A leader of an earlier release moves a down voter's vote only after `rehome_after_s`.
+    if stalled >= STALL_MAX + Duration::from_secs(base.control.state().settings.rehome_after_s.into()) {
+        return true;
+    }
     let Some(leases) = base.leases().await else { return false };
-    !base.control.are_votes_moving(&leases) && !is_restoring(&base.control.state(), &staying(&leases))
+    !base.control.are_votes_moving(&leases)
+        && (stalled >= STALL_MAX || !is_restoring(&base.control.state(), &staying(&leases)))
 }
 
 fn staying(leases: &LeasesReply) -> BTreeSet<NodeId> {

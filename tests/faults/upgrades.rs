@@ -65,6 +65,21 @@ async fn an_upgrade_from_1168c6a_fails_no_request_and_loses_no_key() {
     upgrade("1168c6a", FeatureLevel::V1).await;
 }
 
+#[tokio::test]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn a_machine_that_replaces_one_of_8160781_is_ready_only_with_its_vote() {
+    let mut ground = Ground::start_prepared(PLAN, &[], |fleet| fleet.binary = release("8160781")).await;
+    // This is longer than a new node waits for stalled fills.
+    ground.fleet.api().patch("/api/cluster/settings", &serde_json::json!({"rehome_after_s": 45})).await.ok();
+    let leader = ground.leader().await;
+    ground.fleet.terminate_together(&[(leader + 1) % PLAN.nodes]);
+    ground.fleet.binary = binary().into();
+    let new = ground.fleet.join(&[leader]);
+    ground.fleet.wait_ready(new).await;
+    let (state, voters) = ground.direct(new).state_and_voters().await;
+    assert!(voters.contains(&ground.id_in(&state, new)), "{voters:?}");
+}
+
 /// Upgrades a cluster from the release at `commit`. One router is upgraded before the nodes and the other after them,
 /// to cover both orders.
 async fn upgrade(commit: &str, level: FeatureLevel) -> Ground {
