@@ -40,14 +40,17 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 async fn fetch_if_stalled(shared: &Shared) {
-    let Some(raft) = shared.raft().filter(|_| shared.view.state().is_formed()) else { return };
+    // A member that has restarted without ever getting the log may have been removed since.
+    let is_member = shared.view.state().is_formed() || (shared.me().registered && shared.me().boot > 1);
+    let Some(raft) = shared.raft().filter(|_| is_member) else { return };
     let is_responsive = timeout(RESPONSE_TIMEOUT, raft.with_raft_state(|_| ())).await.is_ok();
     if !is_responsive || !shared.hears_leader() {
         fetch_state(shared).await;
     }
 }
 
-async fn fetch_state(shared: &Shared) {
+/// Publishes the state of another node, if one has a newer state.
+pub(crate) async fn fetch_state(shared: &Shared) {
     let state = shared.view.state();
     let me = shared.me().node;
     let others: Vec<NodeId> =

@@ -12,6 +12,7 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 
 use crate::{
+    borrow::fetch_state,
     clock_check, folder_check,
     handle::ProposeError,
     propose::propose_own,
@@ -50,6 +51,10 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
                 if is_final {
+                    // The state says whether this node may join again, and a removed node no longer gets the log.
+                    if !shared.view.state().is_formed() {
+                        fetch_state(&shared).await;
+                    }
                     let has_no_vote = shared.cancel.run_until_cancelled(pass_vote_on(&shared)).await == Some(true);
                     shared
                         .is_removal_confirmed

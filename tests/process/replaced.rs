@@ -1,6 +1,10 @@
 //! Machines that were replaced and stay down: they leave the cluster healthy, are removed, and may join again.
 
-use ringhold_harness::{fleet::Fleet, wait};
+use ringhold_harness::{
+    fleet::{Fleet, Member},
+    process::free_address,
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -86,6 +90,25 @@ async fn a_machine_that_was_removed_while_it_stood_still_joins_again_without_a_r
     set(&fleet, &json!({"remove_after_s": 0})).await;
     fleet.process(3).signal(Signal::CONT);
     assert_joins_again(&fleet, 3, &before).await;
+}
+
+#[tokio::test]
+async fn a_machine_that_was_removed_before_it_got_the_log_joins_again() {
+    let mut fleet = start().await;
+    // Nothing listens at the address that the node advertises.
+    let (rpc, listen, health) = (free_address(), free_address(), free_address());
+    let (formation, data) = (["--join".into(), fleet.address(0)], fleet.folder().join("unreachable"));
+    let name = "unreachable".into();
+    fleet.members.push(Member { name, rpc, listen, health, formation, data, environment: Vec::new(), process: None });
+    fleet.start_nodes(&[4]);
+    wait::until("the registration", async || fleet.log(4).contains("registered with the cluster").then_some(())).await;
+    fleet.kill(&[4]);
+    set(&fleet, &json!({"remove_after_s": 1})).await;
+    wait_removed(&fleet, 5).await;
+    set(&fleet, &json!({"remove_after_s": 0})).await;
+    fleet.members[4].listen = rpc;
+    fleet.start_nodes(&[4]);
+    fleet.wait_ready(4).await;
 }
 
 #[tokio::test]

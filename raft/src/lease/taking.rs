@@ -18,7 +18,9 @@ use ringhold_model::{
 /// Returns the nodes that `command` would remove from ranges without their consent, if it were applied to `state`.
 pub fn taken_from(command: &Command, state: &ClusterState) -> BTreeSet<NodeId> {
     match command.plain() {
-        Command::NodeDown { node, .. } | Command::RemoveNode { node, .. } => BTreeSet::from([*node]),
+        Command::NodeDown { node, .. } | Command::RemoveNode { node, .. } | Command::RemoveReplaced { node, .. } => {
+            BTreeSet::from([*node])
+        }
         Command::Exclude { changes } => changes.iter().map(|change| change.member.node).collect(),
         Command::Reset { restarts } => {
             let records = restarts.iter().filter_map(|step| state.range(step.range));

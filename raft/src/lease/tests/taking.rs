@@ -30,6 +30,7 @@ fn removals_without_consent_wait_for_the_end_of_the_lease() {
     let down = Command::NodeDown { node: NodeId(2), incarnation: Incarnation(2), alive: Vec::new() };
     let table = [
         ("down", down, vec![2]),
+        ("replaced", Command::RemoveReplaced { node: NodeId(1), incarnation: None }, vec![1]),
         ("removed", Command::RemoveNode { node: NodeId(1), force: false }, vec![1]),
         (
             "begins again",
