@@ -169,6 +169,21 @@ async fn a_node_with_a_last_live_replica_copies_it_instead_of_waiting_for_its_dr
 }
 
 #[tokio::test]
+async fn a_drain_does_not_wait_for_a_crashed_node() {
+    let mut fleet = start(5, &["--drain-on-stop", "true"]).await;
+    fleet.api().patch("/api/cluster/settings", &json!({"replication_factor": 3})).await.ok();
+    fleet.wait_settled().await;
+    fleet.wait_refilled(0).await;
+    let leader = fleet.leader().await;
+    let (crashed, stopping) = ((leader + 1) % 5, (leader + 2) % 5);
+    fleet.kill(&[crashed]);
+    fleet.terminate_together(&[stopping]);
+    let log = fleet.log(stopping);
+    assert!(log.contains(&format!("{STAYS_A_MEMBER} its remaining replicas cannot move")), "{log}");
+    assert_items_kept(&fleet).await;
+}
+
+#[tokio::test]
 async fn a_node_stays_a_member_in_maintenance_mode_or_if_its_drain_is_incomplete() {
     let mut fleet = start(4, &["--drain-on-stop", "true", "--stop-timeout", "20s"]).await;
     cli(&fleet, "cluster maintenance on");

@@ -39,6 +39,8 @@ enum Obstacle {
     Paused,
     #[error("the other replicas of one of its ranges are down")]
     LastReplica,
+    #[error("its remaining replicas cannot move while another node is down")]
+    PeerDown,
     #[error("its drain was cancelled")]
     Cancelled,
     #[error("its drain did not finish within {} s", .0.as_secs())]
@@ -107,7 +109,7 @@ impl<'a> SelfDrain<'a> {
             base.wait_until_applied(base.control.propose(drain, Deadline::after(PROPOSAL_MAX)).await?.0).await;
         }
         tracing::info!("draining this node before it stops");
-        let mut led_at = Instant::now();
+        let (mut led_at, mut unblocked_at) = (Instant::now(), Instant::now());
         loop {
             // A peer that only waits for its lease, as it may after an election, does not end the drain.
             let staying = self.peers.running(self.signal).await.staying;
@@ -116,11 +118,15 @@ impl<'a> SelfDrain<'a> {
             if self.peers.has_leader() {
                 led_at = Instant::now();
             }
+            if !self.is_blocked(&state, &staying) {
+                unblocked_at = Instant::now();
+            }
             match node_state(&state, self.me) {
                 Some(NodeState::Active) => return Err(Obstacle::Cancelled),
                 _ if !holds_replicas(&state, self.me) => return Ok(()),
                 _ if state.settings.moves_paused => return Err(Obstacle::Paused),
                 _ if self.has_last_replica(&state, &staying) => return Err(Obstacle::LastReplica),
+                _ if unblocked_at.elapsed() >= STALL_MAX => return Err(Obstacle::PeerDown),
                 _ if led_at.elapsed() >= STALL_MAX => return Err(ProposeError::NoLeader.into()),
                 _ => sleep(POLL_INTERVAL).await,
             }
@@ -130,11 +136,24 @@ impl<'a> SelfDrain<'a> {
     /// Returns whether all other members of one of this node's ranges are down. A drain then waits for them, whereas an ordinary
     /// stop copies the range at once.
     fn has_last_replica(&self, state: &ClusterState, staying: &BTreeSet<NodeId>) -> bool {
-        let is_down = |id: NodeId| !staying.contains(&id) && self.node.base.control.probes().is_failing(id);
         replicas(state, self.me).any(|(_, record)| {
             record.in_sync.len() > 1
-                && record.in_sync.iter().all(|member| member.node == self.me || is_down(member.node))
+                && record.in_sync.iter().all(|member| member.node == self.me || self.is_down(member.node, staying))
         })
+    }
+
+    /// Returns whether each of this node's ranges has a member or a planned node that is down. No replica retires then.
+    fn is_blocked(&self, state: &ClusterState, staying: &BTreeSet<NodeId>) -> bool {
+        let Some(plan) = state.plan.as_ref().filter(|plan| plan.id >= state.nodes_changed_at) else { return false };
+        replicas(state, self.me).all(|(range, record)| {
+            let planned = plan.owners.get(usize::from(range.0)).into_iter().flatten().copied();
+            let mut nodes = record.in_sync.iter().map(|member| member.node).chain(planned);
+            nodes.any(|id| id != self.me && self.is_down(id, staying))
+        })
+    }
+
+    fn is_down(&self, id: NodeId, staying: &BTreeSet<NodeId>) -> bool {
+        !staying.contains(&id) && self.node.base.control.probes().is_failing(id)
     }
 
     /// Checks that the node may leave, counting only the peers that serve now.
