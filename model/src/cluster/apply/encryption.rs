@@ -41,9 +41,14 @@ impl ClusterState {
         }
         let mine = self.value_keys.get(&id).filter(|keys| keys.boot == boot).map_or(&[][..], |keys| &keys.keys);
         let others = self.serving_keys().filter(|(other, _)| *other != id);
-        let mismatch = others.chain([(id, mine)]).find_map(|theirs| key_mismatch((id, mine), theirs));
-        mismatch.map_or(Ok(()), |mismatch| {
-            let advice = self.advice_on_other_backends().unwrap_or_default();
+        let mismatch =
+            others.chain([(id, mine)]).find_map(|theirs| Some((theirs.0, key_mismatch((id, mine), theirs)?)));
+        mismatch.map_or(Ok(()), |(other, mismatch)| {
+            let advice = if other != id && self.plan.as_ref().is_some_and(|plan| plan.absent.contains(&other)) {
+                format!(". Node {other} is down; if it was replaced, run `ringhold cluster remove {other}`")
+            } else {
+                self.advice_on_other_backends().unwrap_or_default()
+            };
             Err(Rejection::BadNode(format!("values are encrypted, and {mismatch}; {REMEDY}{advice}")))
         })
     }

@@ -73,6 +73,10 @@ fn a_node_with_incompatible_encryption_keys_does_not_start() {
     assert!(refusal(&mut world, 2).contains("node 2 has no key"), "what its former process said does not count");
     world.apply(report_keys(2, 3, &["b2"])).unwrap();
     assert!(refusal(&mut world, 3).contains("node 1 lacks the key `b` that node 2 writes with"));
+    world.state.plan = Some(crate::cluster::Plan { id: 1, owners: Vec::new(), absent: [crate::NodeId(1)].into() });
+    let refused = world.state.check_start(crate::NodeId(2), 3).unwrap_err();
+    assert!(refused.to_string().contains("`ringhold cluster remove 1`"), "{refused}");
+    world.state.plan = None;
     world.apply(report_keys(2, 4, &["a1", "b2"])).unwrap();
     world.apply(report_keys(2, 1, &["c3"])).unwrap();
     assert!(world.start(2, 4).is_ok());
