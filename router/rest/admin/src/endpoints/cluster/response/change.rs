@@ -28,12 +28,12 @@ pub struct ClusterSettings {
     pub reset_after_s: u32,
     #[serde(flatten)]
     #[schema(inline)]
-    mapped: MappedSettings,
+    pub mapped: MappedSettings,
 }
 
 /// The settings that have no field of their own in [`cluster::Settings`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct MappedSettings(Map<String, Value>);
+pub struct MappedSettings(pub Map<String, Value>);
 
 impl ToSchema for MappedSettings {}
 
