@@ -44,6 +44,8 @@ fn has_source_after_dns(nsswitch: &str) -> bool {
 struct NameServers {
     servers: Vec<SocketAddr>,
     domains: Vec<String>,
+    /// The number of dots from which a name is first tried as it is, unless that is the default of one.
+    ndots: Option<usize>,
 }
 
 impl NameServers {
@@ -59,6 +61,10 @@ impl NameServers {
                     let domains = words.map(|domain| domain.trim_matches('.')).filter(|domain| !domain.is_empty());
                     parsed.domains = domains.take(DOMAINS_MAX).map(str::to_owned).collect();
                 }
+                Some("options") => {
+                    let ndots = words.filter_map(|word| word.strip_prefix("ndots:")?.parse().ok()).next_back();
+                    parsed.ndots = ndots.or(parsed.ndots);
+                }
                 _ => {}
             }
         }
@@ -68,7 +74,9 @@ impl NameServers {
 
     /// Returns whether no server settles one of the names that `host` can stand for.
     fn fail_for(&self, host: &str) -> bool {
-        let domains = self.domains.iter().filter(|_| !host.ends_with('.'));
+        // As in glibc, the answer for a name that is first tried as it is outweighs the failures of search domains.
+        let is_full = host.ends_with('.') || host.matches('.').count() >= self.ndots.unwrap_or(1);
+        let domains = self.domains.iter().filter(|_| !is_full);
         let mut names: Vec<_> = domains.map(|domain| format!("{host}.{domain}")).collect();
         // Some resolvers refuse every name that has a single label.
         if host.contains('.') || names.is_empty() {
@@ -115,7 +123,11 @@ mod tests {
     fn fails(host: &str, responses: &[(&[u8], u8)]) -> bool {
         let server = UdpSocket::bind("127.0.0.1:0").unwrap();
         server.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
-        let servers = NameServers { servers: vec![server.local_addr().unwrap()], domains: vec!["corp".to_owned()] };
+        let servers = NameServers {
+            servers: vec![server.local_addr().unwrap()],
+            domains: vec!["corp".to_owned()],
+            ndots: Some(2),
+        };
         thread::scope(|scope| {
             scope.spawn(|| {
                 for (name, code) in responses {
@@ -140,6 +152,7 @@ mod tests {
     fn a_server_that_knows_no_such_name_is_believed() {
         assert!(!fails("db", &[(b"\x02db\x04corp", NAME_ERROR)]));
         assert!(!fails("db.eu.", &[(b"\x02db\x02eu", NO_ERROR)]));
+        assert!(!fails("db.eu.org", &[(b"\x02db\x02eu\x03org", NAME_ERROR)]));
         assert!(!NameServers::default().fail_for("db"));
     }
 
@@ -158,8 +171,10 @@ mod tests {
 
     #[test]
     fn the_servers_and_the_last_search_list_are_read() {
-        let parsed = NameServers::parse("# nameserver 192.0.2.9\ndomain old\nnameserver 192.0.2.1\nsearch a.b. . c\n");
+        let parsed = NameServers::parse(
+            "# nameserver 192.0.2.9\ndomain old\nnameserver 192.0.2.1\nsearch a.b. . c\noptions ndots:5",
+        );
         let servers = vec![([192, 0, 2, 1], 53).into()];
-        assert_eq!(parsed, NameServers { servers, domains: vec!["a.b".to_owned(), "c".to_owned()] });
+        assert_eq!(parsed, NameServers { servers, domains: vec!["a.b".to_owned(), "c".to_owned()], ndots: Some(5) });
     }
 }
