@@ -224,7 +224,7 @@ class Chart(unittest.TestCase):
             self.assertIn(remedy, template(values).stderr)
 
     def test_probes_use_their_own_port_unless_the_image_may_lack_it(self) -> None:
-        for tag, expected in {"": 8001, "v0.6.1-build": 8001, "0.5.0": 8000, "latest": 8000}.items():
+        for tag, expected in {"": 8001, "v0.6.1-build": 8001, "0.5.0": 8000, "1.4.2": 8000, "latest": 8000}.items():
             [router] = [one for (kind, _), one in render({"image": {"tag": tag}}).items() if kind == "Deployment"]
             [container] = router["spec"]["template"]["spec"]["containers"]
             ports = {port["name"]: port["containerPort"] for port in container["ports"]}

@@ -90,9 +90,11 @@ OpenShift assigns ids itself, and refuses others. A release whose pods it has ad
 {{- define "ringhold.podSecurity" -}}
 {{- $ids := dict "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001 }}
 {{- if .Capabilities.APIVersions.Has "security.openshift.io/v1" }}
-{{- $nodes := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-node" (include "ringhold.name" .)) }}
-{{- $isRefused := and (dig "spec" "replicas" 0 $nodes) (not (dig "status" "replicas" 0 $nodes)) }}
-{{- if or $isRefused (ne (dig "spec" "template" "spec" "securityContext" "runAsUser" 0 $nodes | int) 10001) }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-node" (include "ringhold.name" .)) }}
+{{- /* The StatefulSet is missing while its volumes are grown. */}}
+{{- $running = $running | default (lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-router" (include "ringhold.name" .))) }}
+{{- $isRefused := and (dig "spec" "replicas" 0 $running) (not (dig "status" "replicas" 0 $running)) }}
+{{- if or $isRefused (ne (dig "spec" "template" "spec" "securityContext" "runAsUser" 0 $running | int) 10001) }}
 {{- $ids = dict }}
 {{- end }}
 {{- end }}

@@ -56,9 +56,10 @@ spec:
       {{- end }}
       {{- include "ringhold.spread" (dict "root" . "component" "router") | nindent 6 }}
       {{- $tls := include "ringhold.internalTls" (dict "root" . "component" "router") | fromYaml }}
-      {{- /* Images before 0.6.0 have no port for probes, and neither may one whose tag is no version. */}}
+      {{- /* Images before 0.6.0 have no port for probes, and neither may one whose tag is no version that this chart knows. */}}
       {{- $version := regexFind "^v?[0-9]+[.][0-9]+[.][0-9]+" (toString (.Values.image.tag | default .Chart.AppVersion)) }}
-      {{- $probePort := ternary "probes" "http" (semverCompare ">=0.6.0" ($version | default "0.0.0")) }}
+      {{- $known := printf ">=0.6.0, <=%s.x" (regexFind "^[0-9]+[.][0-9]+" .Chart.AppVersion) }}
+      {{- $probePort := ternary "probes" "http" (semverCompare $known ($version | default "0.0.0")) }}
       containers:
         - name: router
           image: {{ include "ringhold.image" . }}
