@@ -133,7 +133,7 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
         lines.extend(status.nodes.iter().filter(|node| node.state == "down" && !cut_off.contains(&node.id)).map(
             |node| {
                 format!(
-                    "level   node {} holds it back while it is down, because it may return with an older release",
+                    "level   node {} may hold it back while it is down, because it may return with an older release",
                     node.id
                 )
             },
@@ -150,10 +150,14 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     lines
 }
 
-/// Counts the ranges that have no other member than `node`. The cluster refuses to remove such a node unless forced.
+/// Counts the ranges whose only member or only standby is `node`. The cluster refuses to remove such a node unless forced.
 fn last_replicas(status: &Status, node: u64) -> usize {
-    let groups = status.placement.iter().filter(|group| group.primary == Some(node) && group.copies.is_empty());
-    groups.filter(|group| group.standbys.is_empty()).map(|group| group.ranges).sum()
+    let groups = status.placement.iter().filter(|group| match group.standbys[..] {
+        [] => group.primary == Some(node) && group.copies.is_empty(),
+        [standby] => standby == node,
+        _ => false,
+    });
+    groups.map(|group| group.ranges).sum()
 }
 
 /// Returns a line for each node that keeps the stored items of ranges whose replicas are late.

@@ -86,7 +86,7 @@ fn what_is_out_of_the_ordinary_is_said() {
     });
     for part in [
         "upgrade not finished",
-        "node 2 holds it back while it is down",
+        "node 2 may hold it back while it is down",
         "leaves out node 3, 4",
         "share a zone",
         "2 WITHOUT A SERVING REPLICA",

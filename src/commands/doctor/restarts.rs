@@ -26,10 +26,11 @@ pub(super) fn interruptions(status: &Status) -> Vec<String> {
     }
     let replicas = usize::from(status.settings.replication_factor).min(nodes);
     if needed > 1 && needed >= replicas {
+        let more = needed + 1;
+        let nodes = if nodes < more { format!(" on {more} nodes") } else { String::new() };
         notes.push(format!(
             "min_in_sync is {needed} and each range has {replicas} replicas, so writes fail while any node restarts or is down; \
-             {} replicas, or a lower min_in_sync, avoid that",
-            needed + 1
+             {more} replicas{nodes}, or a lower min_in_sync, avoid that"
         ));
     }
     notes
@@ -53,6 +54,7 @@ mod tests {
             (2, 2, 1, Some("a third node")),
             (3, 2, 2, Some("3 replicas, or a lower min_in_sync")),
             (3, 5, 3, Some("each range has 3 replicas")),
+            (3, 5, 3, Some("4 replicas on 4 nodes")),
             (1, 2, 1, None),
             (3, 1, 1, None),
             (3, 2, 1, None),
