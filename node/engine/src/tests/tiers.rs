@@ -292,6 +292,21 @@ fn the_row_in_the_journal_goes_last() {
 }
 
 #[test]
+fn nobody_waits_for_a_flushed_row_of_the_journal_that_waits_for_the_backend() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", unwritten(1).as_bytes());
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    assert!(rig.engine.clean(location, &rig.engine.dirty(location, rig.now)[0].block));
+    assert!(rig.delete("k"));
+    assert!(rig.engine.take_dropped(Rows::Journal, 10).is_empty());
+    assert!(rig.engine.are_rows_gone(Rows::Journal, u64::MAX));
+    assert!(
+        !rig.engine.are_rows_gone_at(Rows::Journal, &(location..=location), u64::MAX),
+        "a removal of the key waits"
+    );
+}
+
+#[test]
 fn an_invalidated_write_needs_the_journal_until_the_older_row_is_hidden_or_deleted() {
     for is_backend_up in [false, true] {
         let mut rig = Rig::new(unlimited());

@@ -32,6 +32,10 @@ impl Engine {
                 !range.is_primary() || range.committed() >= row.after
             };
             let hides_row = of == Rows::Journal && self.has_dropped(row.location.backend, row.location);
+            if hides_row {
+                // The backend's row may have been queued after this one. Those who wait for the whole journal must not wait for it.
+                self.shared.dropped.of(of).open.remove(&row.number);
+            }
             !hides_row && (row.after == 0 || is_committed())
         });
         self.shared.dropped.of(of).rows.extend(still_visible);
