@@ -58,7 +58,7 @@ impl Health {
         trouble.fail(now);
     }
 
-    /// Records that a response is overdue. `usual` is the time within which nearly all recent responses have arrived.
+    /// Records that a response is overdue. `usual` is the pause that any node may make at present.
     pub(super) fn slow(&self, now: Instant, usual: Duration) {
         self.is_troubled.store(true, Relaxed);
         let mut trouble = self.trouble.lock();

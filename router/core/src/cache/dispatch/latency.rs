@@ -13,6 +13,8 @@ const DELAY_MIN: Duration = Duration::from_millis(5);
 const DELAY_MAX: Duration = Duration::from_millis(250);
 /// The hedge delay until enough latencies have been recorded.
 const DELAY_UNKNOWN: Duration = Duration::from_millis(20);
+/// The most by which a usual pause exceeds the fastest quarter of the latencies, as a factor.
+const USUAL_SPREAD: u32 = 8;
 /// The number of samples after which the hedge delay is recomputed.
 const STEP: u32 = 128;
 /// The number of samples above which each recomputation halves all counts, so that old samples fade.
@@ -24,6 +26,7 @@ const BUCKETS: usize = 22 * 4;
 #[derive(Debug)]
 pub(super) struct Latencies {
     delay_us: AtomicU64,
+    usual_us: AtomicU64,
     counts: Mutex<Counts>,
 }
 
@@ -39,6 +42,7 @@ impl Latencies {
     pub(super) const fn new() -> Self {
         Self {
             delay_us: AtomicU64::new(DELAY_UNKNOWN.as_micros() as u64),
+            usual_us: AtomicU64::new(0),
             counts: Mutex::new(Counts { buckets: [0; BUCKETS], sum: 0, since_step: 0 }),
         }
     }
@@ -50,7 +54,8 @@ impl Latencies {
         counts.sum += 1;
         counts.since_step += 1;
         if counts.since_step == STEP {
-            let delay = counts.p95().clamp(DELAY_MIN, DELAY_MAX);
+            let delay = counts.percentile(95).clamp(DELAY_MIN, DELAY_MAX);
+            self.usual_us.store(delay.min(counts.percentile(25) * USUAL_SPREAD).as_micros() as u64, Relaxed);
             self.delay_us.store(delay.as_micros() as u64, Relaxed);
             counts.step();
         }
@@ -60,12 +65,17 @@ impl Latencies {
     pub(super) fn hedge_delay(&self) -> Duration {
         Duration::from_micros(self.delay_us.load(Relaxed))
     }
+
+    /// Returns the pause that any node may make because all are busy. The slow responses of a few nodes do not raise it.
+    pub(super) fn usual_pause(&self) -> Duration {
+        Duration::from_micros(self.usual_us.load(Relaxed))
+    }
 }
 
 impl Counts {
-    /// Returns the upper bound of the bucket that contains the 95th percentile.
-    fn p95(&self) -> Duration {
-        let mut left = self.sum - self.sum / 20;
+    /// Returns the upper bound of the bucket that contains this percentile.
+    fn percentile(&self, percent: u32) -> Duration {
+        let mut left = (self.sum * percent).div_ceil(100);
         for (at, count) in self.buckets.iter().enumerate() {
             left = left.saturating_sub(*count);
             if left == 0 {

@@ -273,7 +273,7 @@ impl<'b> RetryLoop<'b> {
         let flight = &self.flights[at];
         let (connection, was_wanted) = (Arc::clone(&flight.connection), flight.wants_hedge);
         let now = Instant::now();
-        connection.health.slow(now, self.batch.dispatcher.latencies(flight.at.len()).hedge_delay());
+        connection.health.slow(now, self.batch.dispatcher.latencies(flight.at.len()).usual_pause());
         if now - flight.sent_at >= STALLED_AFTER {
             connection.health.stalled();
         }

@@ -212,6 +212,16 @@ async fn a_pause_that_is_usual_in_a_busy_cluster_is_no_failure() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_slow_responses_of_one_node_do_not_make_its_pauses_usual() {
+    let mock = three();
+    (0..1_000).for_each(|n| mock.dispatcher.latencies(1).record(if n % 3 == 0 { 600 * MILLI } else { MILLI }));
+    while mock.dispatcher.budget.spend() {}
+    mock.script(1, |asked| Answer::After(400 * MILLI, each(asked, success)));
+    mock.get(0, Reads::Fresh).await;
+    assert_eq!(hedges(&mock), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_read_without_budget_is_hedged_when_the_node_turns_out_to_be_silent() {
     let mock = three();
     while mock.dispatcher.budget.spend() {}
