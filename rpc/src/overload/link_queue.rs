@@ -10,11 +10,14 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Gauge, Throughput};
+use super::{Gauge, SMALL_REQUEST_BYTES, Throughput};
 use crate::{deadline::Deadline, fair::Share};
 
 /// A link that carries nothing for this long is interrupted, not full. That wait does not count.
 const STALL: Duration = Duration::from_secs(1);
+
+/// A small request does not fill the link if those in its queue are this many times as large on average.
+const NEGLIGIBLE_DIVISOR: usize = 8;
 
 /// How a call waits for a full link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,15 +173,20 @@ impl<T> Lane<T> {
     }
 
     /// Returns whether the first request is to be shed. The last one is only if it is too late itself, so that trimming
-    /// never leaves the link idle.
+    /// never leaves the link idle. The same holds for a small request among large ones, whose refusal would free nothing.
     fn sheds_first(&mut self, moving_since: Instant, now: Instant) -> bool {
-        let Some(&Waiter { since, sheds_before: Some(deadline), .. }) = self.waiters.front() else { return false };
+        let Some(&Waiter { since, sheds_before: Some(deadline), bytes, .. }) = self.waiters.front() else {
+            return false;
+        };
         let (waited, timeout) = (now - since.max(moving_since), deadline.instant() - since);
         // The rate of one connection varies with those beside it. So the forecast counts only in a surge, where it is
         // known seconds before the age.
         let forecast = self.throughput.time_for(self.bytes).filter(|_| self.throughput.is_surging());
         let wait_max = self.gauge.judge(waited.max(forecast.unwrap_or_default()), timeout, now);
-        wait_max.is_some_and(|max| waited > max && (self.waiters.len() > 1 || Gauge::is_too_long(waited, timeout)))
+        let is_negligible =
+            (1..SMALL_REQUEST_BYTES).contains(&bytes) && bytes * NEGLIGIBLE_DIVISOR < self.bytes / self.waiters.len();
+        let makes_room = self.waiters.len() > 1 && !is_negligible;
+        wait_max.is_some_and(|max| waited > max && (makes_room || Gauge::is_too_long(waited, timeout)))
     }
 }
 
@@ -195,5 +203,30 @@ mod tests {
         let mut pop = || queue.pop(now, |waiter| waiter.request == "large write");
         assert!(matches!(pop(), Some(Next::Serve(_, Waiter { request: "commit", .. }))));
         assert!(pop().is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn small_requests_are_shed_only_if_they_fill_the_link() {
+        for (other_bytes, is_shed) in [(50_000, false), (100, true)] {
+            let mut queue = LinkQueue::default();
+            // The first request is too late, which starts the trimming.
+            for (request, bytes, seconds) in
+                [(0, other_bytes, 0), (1, 100, 3), (2, other_bytes, 0), (3, other_bytes, 0)]
+            {
+                for _ in 0..seconds * 2 {
+                    tokio::time::advance(STALL / 2).await;
+                    queue.note_progress(Instant::now());
+                }
+                queue.note_progress(Instant::now());
+                let sheds_before = Some(Deadline::after(Duration::from_secs(5)));
+                queue.push(Queueing::INTERNAL, Waiter { request, since: Instant::now(), sheds_before, bytes });
+            }
+            for _ in 0..3 {
+                tokio::time::advance(STALL / 2).await;
+                queue.note_progress(Instant::now());
+            }
+            let mut pop_sheds = || matches!(queue.pop(Instant::now(), |_| false), Some(Next::Shed(_)));
+            assert_eq!([(); 3].map(|()| pop_sheds()), [true, is_shed, true], "{other_bytes}");
+        }
     }
 }
