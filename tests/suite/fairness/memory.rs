@@ -5,7 +5,7 @@ use reqwest::Method;
 use ringhold_harness::{events::Events, resp::Client, wait};
 use serde_json::json;
 
-use super::{cluster, figures, tenant};
+use super::{cluster, cluster_with_timeout, figures, tenant};
 use crate::{access::admin, redis::login::Login};
 
 const BUDGET: usize = 48 << 20;
@@ -44,7 +44,8 @@ async fn a_transaction_stops_building_when_it_exceeds_its_quota() {
 #[tokio::test]
 #[ignore = "large: cargo test-large"]
 async fn the_tenant_that_holds_the_most_is_refused_and_others_are_not() {
-    let cluster = cluster::<BUDGET>().await;
+    // A body waits for memory for most of this timeout, and the client's socket gives up after 30 s.
+    let cluster = cluster_with_timeout::<BUDGET, 15>().await;
     let (mut team, mut other) = (tenant(&cluster, "team").await, tenant(&cluster, "other").await);
     let value = "v".repeat(1_000_000);
     assert_eq!(team.redis.call(&format!("SET large {value}")).await, "OK");

@@ -20,10 +20,14 @@ use crate::{
 
 /// Starts one node and a router with one worker, whose clients may hold `MEMORY` bytes.
 async fn cluster<const MEMORY: usize>() -> Cluster {
+    cluster_with_timeout::<MEMORY, { ringhold_harness::wait::TIMEOUT.as_secs() }>().await
+}
+
+async fn cluster_with_timeout<const MEMORY: usize, const SECONDS: u64>() -> Cluster {
     let router = |router: &mut ringhold_router::Options| {
         require_credentials(router);
         (router.workers, router.memory_bytes) = (1, MEMORY);
-        router.request_timeout = ringhold_harness::wait::TIMEOUT;
+        router.request_timeout = std::time::Duration::from_secs(SECONDS);
     };
     let config = ringhold_model::config::CacheConfig { max_memory: 0, max_items: 0, ..Default::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, router, config, ..Options::default() }).await;
