@@ -231,6 +231,7 @@ impl ClusterState {
     }
 
     /// Returns whether every release that may run at the cluster's feature level has this setting.
+    #[doc(hidden)]
     pub fn knows(&self, field: Field) -> bool {
         !field.is_mapped() || field.level() <= self.level
     }
