@@ -292,6 +292,17 @@ fn the_row_in_the_journal_goes_last() {
 }
 
 #[test]
+fn journal_rows_that_wait_for_their_backend_delay_no_others() {
+    let mut rig = Rig::new(unlimited());
+    for n in 1..=30 {
+        rig.put(&n.to_string(), unwritten(n).as_bytes());
+        assert!(rig.delete(&n.to_string()));
+    }
+    rig.engine.rows_gone(Backend::Memory, &rig.engine.take_dropped(Backend::Memory, 30)[29..]);
+    assert_eq!(rig.engine.take_dropped(Rows::Journal, 10).len(), 1);
+}
+
+#[test]
 fn nobody_waits_for_a_flushed_row_of_the_journal_that_waits_for_the_backend() {
     let mut rig = Rig::new(unlimited());
     rig.put("k", unwritten(1).as_bytes());

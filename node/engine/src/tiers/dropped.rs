@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use ringhold_model::{
+    config::Backend,
     value::{Kind, Stub},
     wire::NewRecord,
 };
@@ -19,27 +20,39 @@ impl Engine {
     ///
     /// The caller deletes the rows from the backend and then calls [`Engine::rows_gone`].
     pub fn take_dropped(&self, of: impl Into<Rows>, max: usize) -> Vec<DroppedRow> {
-        let of = of.into();
-        let rows: Vec<DroppedRow> = {
-            let mut queue = self.shared.dropped.of(of);
-            let count = queue.rows.len().min(max);
-            queue.rows.drain(..count).collect()
-        };
-        let (deletable, still_visible): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| {
-            let is_committed = || {
-                let shard = self.shard_of(row.location.hash).lock();
-                let range = &shard.parts[shard.part_index(&self.shared, row.location.hash)].range;
-                !range.is_primary() || range.committed() >= row.after
-            };
-            let hides_row = of == Rows::Journal && self.has_dropped(row.location.backend, row.location);
-            if hides_row {
-                // The backend's row may have been queued after this one. Those who wait for the whole journal must not wait for it.
-                self.shared.dropped.of(of).open.remove(&row.number);
+        let (of, mut deletable) = (of.into(), Vec::new());
+        let queue = || self.shared.dropped.of(of);
+        for list in Backend::ALL.iter().copied().filter(|_| of == Rows::Journal).map(Some).chain([None]) {
+            // Rows that go back into their list are counted, so that a long list of them costs little in each call.
+            let (mut unseen, mut returned) = (queue().waiting_for(list).len(), 0);
+            while unseen > 0 && deletable.len() < max && returned < max {
+                let Some(row) = queue().waiting_for(list).pop_front() else { break };
+                unseen -= 1;
+                let backend = row.location.backend;
+                let hidden = (of == Rows::Journal && self.has_dropped(backend, row.location)).then_some(backend);
+                if hidden.is_none() && self.is_removal_committed(&row) {
+                    deletable.push(row);
+                    continue;
+                }
+                let mut queue = queue();
+                if hidden.is_some() {
+                    // The backend's row may have been queued after this one. Those who wait for the whole journal must
+                    // not wait for it.
+                    queue.open.remove(&row.number);
+                }
+                returned += usize::from(hidden == list);
+                queue.waiting_for(hidden).push_back(row);
             }
-            !hides_row && (row.after == 0 || is_committed())
-        });
-        self.shared.dropped.of(of).rows.extend(still_visible);
+        }
         deletable
+    }
+
+    fn is_removal_committed(&self, row: &DroppedRow) -> bool {
+        row.after == 0 || {
+            let shard = self.shard_of(row.location.hash).lock();
+            let range = &shard.parts[shard.part_index(&self.shared, row.location.hash)].range;
+            !range.is_primary() || range.committed() >= row.after
+        }
     }
 
     /// Queues a row on this node's disk that gets no record after a restart, so that later removals wait for it. A row of the

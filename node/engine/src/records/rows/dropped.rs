@@ -65,7 +65,10 @@ pub(crate) struct Dropped([Mutex<Queue>; Backend::ALL.len() + 1]);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
-    pub rows: VecDeque<DroppedRow>,
+    rows: VecDeque<DroppedRow>,
+    /// For each backend, the journal's rows that were found to hide one of its rows. They wait apart, so that the outage
+    /// of one backend delays no other rows.
+    hiding: [VecDeque<DroppedRow>; Backend::ALL.len()],
     /// The sequence number for the next row.
     pub next: u64,
     /// The sequence numbers of the rows that are not deleted from the backend yet, although a client has removed their
@@ -79,6 +82,17 @@ pub(crate) struct Queue {
     pub lost: u64,
     /// The value of `lost` when the last completed sweep of the backend began. That many of those rows are gone.
     pub swept: u64,
+}
+
+impl Queue {
+    /// Returns the rows that wait for a backend, or else those that wait for none.
+    pub(crate) fn waiting_for(&mut self, backend: Option<Backend>) -> &mut VecDeque<DroppedRow> {
+        backend.map_or(&mut self.rows, |backend| &mut self.hiding[backend as usize])
+    }
+
+    fn len(&self) -> usize {
+        self.rows.len() + self.hiding.iter().map(VecDeque::len).sum::<usize>()
+    }
 }
 
 impl Dropped {
@@ -99,7 +113,7 @@ impl Dropped {
 
     pub(crate) fn add(&self, rows: Rows, mut row: DroppedRow, deletion: Deletion) {
         let mut queue = self.of(rows);
-        if queue.rows.len() >= if deletion == Deletion::Optional { WAITING_MAX } else { KEPT_MAX } {
+        if queue.len() >= if deletion == Deletion::Optional { WAITING_MAX } else { KEPT_MAX } {
             queue.lost += u64::from(deletion == Deletion::Awaited);
             return;
         }
@@ -116,6 +130,6 @@ impl Dropped {
 
     /// Whether the queue is short enough for a bulk removal to continue.
     pub(crate) fn has_room(&self, of: impl Into<Rows>) -> bool {
-        self.of(of).rows.len() < WAITING_MAX
+        self.of(of).len() < WAITING_MAX
     }
 }
