@@ -137,8 +137,11 @@ impl<T> LinkQueue<T> {
             .iter_mut()
             .filter_map(|(share, lane)| Some((lane.waiters.iter().position(|waiter| !is_held(waiter))?, share, lane)));
         let (at, share, lane) = ready.min_by_key(|(_, _, lane)| lane.used)?;
+        // Requests that are spared say nothing about whether the others still have to be refused.
+        if !lane.is_negligible(lane.waiters[at].bytes) {
+            lane.gauge.note_served();
+        }
         let waiter = lane.remove(at)?;
-        lane.gauge.note_served();
         (self.len, self.bytes, self.floor) = (self.len - 1, self.bytes - waiter.bytes, self.floor.max(lane.used));
         Some(Next::Serve(*share, waiter))
     }
@@ -172,6 +175,11 @@ impl<T> Lane<T> {
         Some(waiter)
     }
 
+    /// Returns whether a waiting request of this size is a small one among large ones.
+    fn is_negligible(&self, bytes: usize) -> bool {
+        (1..SMALL_REQUEST_BYTES).contains(&bytes) && bytes * NEGLIGIBLE_DIVISOR < self.bytes / self.waiters.len()
+    }
+
     /// Returns whether the first request is to be shed. The last one is only if it is too late itself, so that trimming
     /// never leaves the link idle. The same holds for a small request among large ones, whose refusal would free nothing.
     fn sheds_first(&mut self, moving_since: Instant, now: Instant) -> bool {
@@ -183,9 +191,7 @@ impl<T> Lane<T> {
         // known seconds before the age.
         let forecast = self.throughput.time_for(self.bytes).filter(|_| self.throughput.is_surging());
         let wait_max = self.gauge.judge(waited.max(forecast.unwrap_or_default()), timeout, now);
-        let is_negligible =
-            (1..SMALL_REQUEST_BYTES).contains(&bytes) && bytes * NEGLIGIBLE_DIVISOR < self.bytes / self.waiters.len();
-        let makes_room = self.waiters.len() > 1 && !is_negligible;
+        let makes_room = self.waiters.len() > 1 && !self.is_negligible(bytes);
         wait_max.is_some_and(|max| waited > max && (makes_room || Gauge::is_too_long(waited, timeout)))
     }
 }
@@ -228,5 +234,25 @@ mod tests {
             let mut pop_sheds = || matches!(queue.pop(Instant::now(), |_| false), Some(Next::Shed(_)));
             assert_eq!([(); 3].map(|()| pop_sheds()), [true, is_shed, true], "{other_bytes}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn spared_requests_do_not_end_an_overload() {
+        let mut queue = LinkQueue::default();
+        for (sizes, halves) in [(vec![1_000_000], 6), ([vec![100; 100], vec![1_000_000]].concat(), 3)] {
+            queue.note_progress(Instant::now());
+            for bytes in sizes {
+                let sheds_before = Some(Deadline::after(Duration::from_secs(5)));
+                queue.push(Queueing::INTERNAL, Waiter { request: (), since: Instant::now(), sheds_before, bytes });
+            }
+            for _ in 0..halves {
+                tokio::time::advance(STALL / 2).await;
+                queue.note_progress(Instant::now());
+            }
+        }
+        let shed = (0..101).filter(|_| matches!(queue.pop(Instant::now(), |_| false), Some(Next::Shed(()))));
+        assert_eq!(shed.count(), 1);
+        let lane = queue.lanes.get_mut(&Share::NO_NAMESPACE).unwrap();
+        assert!(lane.gauge.is_overloaded(Instant::now() + Duration::from_secs(1)));
     }
 }
