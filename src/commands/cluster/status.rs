@@ -116,7 +116,7 @@ pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
             0 => format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return"),
             ranges => format!(
                 "down    node {id}; start it again, or `ringhold cluster remove {id} --force` if it will never return, which \
-                 empties the {ranges} ranges that only it holds"
+                 may lose the items of {ranges} ranges"
             ),
         },
         None => format!("down    node {id}; start it again"),

@@ -66,7 +66,7 @@ fn the_removal_of_a_last_replica_is_advised_with_force_and_its_price() {
         })
     };
     let text = with_copies(&[]);
-    assert!(text.contains("remove 2 --force`") && text.contains("empties the 3 ranges"), "{text}");
+    assert!(text.contains("remove 2 --force`") && text.contains("may lose the items of 3 ranges"), "{text}");
     assert!(!with_copies(&[1]).contains("--force"));
 }
 
