@@ -127,8 +127,8 @@ impl<T> LinkQueue<T> {
         let moving_since = self.moved.filter(|(at, _)| now - *at < STALL).map_or(now, |(_, since)| since);
         let late = self.lanes.values_mut().find_map(|lane| lane.sheds_first(moving_since, now).then_some(lane));
         if let Some(lane) = late {
+            lane.count(0, Gauge::note_refused);
             let waiter = lane.remove(0)?;
-            lane.gauge.note_refused();
             (self.len, self.bytes) = (self.len - 1, self.bytes - waiter.bytes);
             return Some(Next::Shed(waiter.request));
         }
@@ -137,10 +137,7 @@ impl<T> LinkQueue<T> {
             .iter_mut()
             .filter_map(|(share, lane)| Some((lane.waiters.iter().position(|waiter| !is_held(waiter))?, share, lane)));
         let (at, share, lane) = ready.min_by_key(|(_, _, lane)| lane.used)?;
-        // Requests that are spared say nothing about whether the others still have to be refused.
-        if !lane.is_negligible(lane.waiters[at].bytes) {
-            lane.gauge.note_served();
-        }
+        lane.count(at, Gauge::note_served);
         let waiter = lane.remove(at)?;
         (self.len, self.bytes, self.floor) = (self.len - 1, self.bytes - waiter.bytes, self.floor.max(lane.used));
         Some(Next::Serve(*share, waiter))
@@ -173,6 +170,14 @@ impl<T> Lane<T> {
             self.throughput = Throughput::default();
         }
         Some(waiter)
+    }
+
+    /// Notes the fate of a waiting request in the gauge. A negligible one says nothing about whether the others still have
+    /// to be refused.
+    fn count(&mut self, at: usize, note: fn(&mut Gauge)) {
+        if !self.is_negligible(self.waiters[at].bytes) {
+            note(&mut self.gauge);
+        }
     }
 
     /// Returns whether a waiting request of this size is a small one among large ones.
