@@ -226,11 +226,8 @@ async fn without_a_majority_changes_of_the_cluster_are_503_and_living_keys_are_s
 
 #[tokio::test]
 async fn a_deadline_that_passes_is_504_and_a_write_tells_its_outcome() {
-    let options = Options {
-        nodes: 1,
-        router: |router| router.request_timeout = Duration::from_nanos(1),
-        ..Options::for_faults()
-    };
+    let options =
+        Options { nodes: 1, router: |router| router.request_timeout = Duration::from_nanos(1), ..Options::default() };
     let cluster = Cluster::start_with(options).await;
     let api = cluster.api();
     let read = api.get("/api/cache/get/k").await;

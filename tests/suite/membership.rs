@@ -37,7 +37,7 @@ async fn wait_active(api: &Api, node: &TestNode) -> Value {
 
 #[tokio::test]
 async fn a_node_that_joins_an_empty_cluster_gets_its_share() {
-    let mut cluster = Cluster::start_for_faults().await;
+    let mut cluster = Cluster::start().await;
     let number = cluster.add_node();
     let api = cluster.api();
     let node = &cluster.nodes[number];

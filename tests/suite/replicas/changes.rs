@@ -17,7 +17,7 @@ use crate::shared;
 
 #[tokio::test]
 async fn a_write_is_held_by_two_nodes_of_three_and_the_figures_tell() {
-    let cluster = Cluster::start_for_faults().await;
+    let cluster = Cluster::start().await;
     let api = cluster.api();
     assert_eq!(api.set("a", json!(1)).await["copies"], 2);
     fill(&api, KEYS, 1).await;
@@ -49,7 +49,7 @@ async fn check_exact(api: &Api, count: usize, version: u64) {
 
 #[tokio::test]
 async fn the_number_of_copies_changes_at_run_time_and_answers_stay_exact() {
-    let cluster = Cluster::start_for_faults().await;
+    let cluster = Cluster::start().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     for (round, copies) in [1_u8, 2, 3, 1].into_iter().enumerate() {

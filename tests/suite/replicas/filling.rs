@@ -8,7 +8,7 @@ use super::{KEYS, copy_items, fill, filling_at, key, read, read_all, settle, wai
 
 #[tokio::test]
 async fn a_node_that_joins_is_filled_and_takes_its_share() {
-    let mut cluster = Cluster::start_for_faults().await;
+    let mut cluster = Cluster::start().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
     let number = cluster.add_node();
@@ -55,7 +55,7 @@ async fn a_node_that_comes_back_is_filled_before_it_is_ready() {
 
 #[tokio::test]
 async fn what_is_removed_while_a_node_is_filled_does_not_come_back() {
-    let mut cluster = Cluster::start_for_faults().await;
+    let mut cluster = Cluster::start().await;
     let api = cluster.api();
     // The fill rate is low, so that all removals happen while ranges are being filled.
     cluster.patch(filling_at(50_000)).await;
