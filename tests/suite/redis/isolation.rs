@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::{join, join_all};
-use ringhold_harness::{resp::Client, wait::TIMEOUT};
+use ringhold_harness::{cluster::Cluster, resp::Client, wait::TIMEOUT};
 
 use super::login::Login;
 use crate::{access::guarded, shared};
@@ -74,12 +74,15 @@ async fn single_reads_never_go_back_behind_a_transaction() {
     const STALL: Duration = Duration::from_millis(250);
     /// How long replicas may keep serving reads after such a stall.
     const AVOIDED_MAX: Duration = Duration::from_secs(2);
-    let (mut writer, mut reader, is_done) = (client(0).await, client(1).await, AtomicBool::new(false));
+    // On the shared cluster, the router would also learn of stalls from other tests' requests.
+    let cluster = Cluster::start().await;
+    let connect = || Client::connect(cluster.redis_addresses()[0]);
+    let (mut writer, mut reader, is_done) = (connect().await, connect().await, AtomicBool::new(false));
     let step = lines(KEYS, |at| format!("INCR step:{at}"));
     exec(&mut writer, &step).await;
     let write = async {
         while !is_done.load(Relaxed) {
-            exec(&mut writer, &step).await;
+            assert_eq!(numbers(&exec(&mut writer, &step).await).len(), KEYS);
         }
     };
     let read = async {
