@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use super::{Grey, PLAN, Promise, bound};
+use super::{Grey, INTERRUPTED, PLAN, Promise, bound};
 use crate::ground::{Ground, Plan};
 
 const BYTES_PER_S: u32 = 1_000_000;
@@ -24,8 +24,9 @@ const SURGE: Duration = Duration::from_secs(10);
 /// The time after a surge from which requests must be served as before.
 const RECOVERY: Duration = Duration::from_secs(3);
 
-/// Requests are shed at random, so a range that gets few of them may serve none during a surge.
-const SHEDDING: Promise = Promise { at_rest: SURGE.saturating_add(RECOVERY), others: SURGE.saturating_add(RECOVERY) };
+/// Requests are shed at random, so a range that gets few of them may serve none during a surge. Reads of keys at rest go to a
+/// replica instead.
+const SHEDDING: Promise = Promise { others: SURGE.saturating_add(RECOVERY), ..INTERRUPTED };
 
 /// Writes or reads a large value on a fixed schedule, whether or not earlier requests were answered. Returns the start and the
 /// end of each request that succeeded.

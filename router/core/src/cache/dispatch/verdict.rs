@@ -26,6 +26,16 @@ pub(super) enum Next {
     TooFewReplicas,
     /// The node is overloaded. Retry only if the retry budget allows it.
     Overloaded,
+    /// The link to the node is full, so the call was not sent. Reads fail over to another replica, which adds no call.
+    /// Other operations are retried only if the retry budget allows it.
+    LinkFull,
+}
+
+impl Next {
+    /// Returns whether the attempt was refused to shed load.
+    pub(super) const fn is_shed(self) -> bool {
+        matches!(self, Self::Overloaded | Self::LinkFull)
+    }
 }
 
 /// The classification of a failed attempt.
@@ -84,7 +94,7 @@ impl Verdict {
         let may_be_applied = !error.is_surely_not_executed();
         match error {
             CallError::Fault(fault) => Self::of_fault(fault, is_retry),
-            CallError::Overloaded => Self { next: Next::Overloaded, reason: Reason::Overloaded, may_be_applied },
+            CallError::Overloaded => Self { next: Next::LinkFull, reason: Reason::Overloaded, may_be_applied },
             CallError::TimedOut => Self { next: Next::NotReady, reason: Reason::DeadlinePassed, may_be_applied },
             CallError::Unreachable(_) | CallError::Lost | CallError::Malformed(_) => {
                 Self { next: Next::Unreachable, reason: Reason::Unavailable, may_be_applied }

@@ -207,7 +207,12 @@ impl RetryLoop<'_> {
     fn fail_over(&mut self, at: usize, next: Next, node: Option<NodeId>) -> bool {
         let op = &mut self.ops[at];
         let (route, reads) = (self.view.route(op.hash), self.batch.scope.reads);
-        if next == Next::Overloaded || !op.may_use_replica(route, reads) {
+        // A replica could show part of a transaction, which is allowed only after a wait for the primary.
+        let must_stay = match next {
+            Next::LinkFull => self.batch.dispatcher.view.recent_holds.has(self.batch.scope.namespace),
+            next => next == Next::Overloaded,
+        };
+        if must_stay || !op.may_use_replica(route, reads) {
             return false;
         }
         if let Some(node) = node {
@@ -215,9 +220,9 @@ impl RetryLoop<'_> {
         }
         let is_in_flight = |node| is_in_flight_to(&self.flights, at, node);
         let is_left = op.target(route, reads, is_in_flight, |_| false).is_some();
-        // Failing over costs no retry budget if the node is unreachable or not serving, or if the primary has not been
+        // Failing over costs no retry budget if the node got no call or is not serving, or if the primary has not been
         // tried yet. Any other attempt adds load and is charged.
-        let is_free = matches!(next, Next::Unreachable | Next::NotServing) || op.is_new_to_primary();
+        let is_free = matches!(next, Next::Unreachable | Next::LinkFull | Next::NotServing) || op.is_new_to_primary();
         let fails_over = is_left && (is_free || self.budget_allows());
         if fails_over {
             self.make_ready(at);
@@ -226,7 +231,7 @@ impl RetryLoop<'_> {
     }
 
     pub(super) fn back_off(&mut self, at: usize, next: Next) {
-        if next == Next::Overloaded && !self.budget_allows() {
+        if next.is_shed() && !self.budget_allows() {
             self.batch.dispatcher.counters.exhausted.inc();
             if self.ops[at].calls == 0 {
                 self.give_up(at);
@@ -240,7 +245,7 @@ impl RetryLoop<'_> {
             Next::NotServing if self.view.state.settings.replication_factor > 1 => false,
             Next::Unreachable | Next::NotServing => route.copies().is_empty(),
             Next::TooFewReplicas => route.copies().is_empty() && !route.is_filling,
-            Next::Overloaded => true,
+            Next::Overloaded | Next::LinkFull => true,
             Next::Settle | Next::NewerView(_) | Next::NotReady | Next::Held => false,
         };
         let op = &mut self.ops[at];

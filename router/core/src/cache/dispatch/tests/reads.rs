@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::{FutureExt, future::join_all};
 use ringhold_model::wire::{Action, Fault, Method, PointResult};
 use ringhold_rpc::Deadline;
 use tokio::time::{Instant, advance};
@@ -116,6 +116,26 @@ async fn reads_of_a_dead_primary_go_to_a_replica_and_cost_no_budget() {
     assert_eq!((mock.points(2), hedges(&mock), mock.counters.exhausted.get()), (9, 0, 0));
     assert!(mock.asked(2, Method::Point).iter().all(|asked| asked.point().ops[0].action == Action::Get));
     assert_eq!((0..100).filter(|_| mock.dispatcher.budget.spend()).count(), 10, "all that can be saved");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_a_full_link_refuses_goes_to_a_replica_except_beside_transactions() {
+    for has_transactions in [false, true] {
+        let mock = three();
+        if has_transactions {
+            mock.dispatcher.view.recent_holds.note(SPACE.0);
+        }
+        // The first refusal comes when the link is full and the retry budget is spent.
+        let mut waiting = vec![Box::pin(mock.get(0, Reads::Strict))];
+        while waiting.last_mut().unwrap().now_or_never().is_none() {
+            waiting.push(Box::pin(mock.get(0, Reads::Strict)));
+        }
+        match mock.get(0, Reads::Fresh).await {
+            OwnedOutcome::Failed(failure) => assert!(has_transactions && failure.reason == Reason::Overloaded),
+            outcome => assert!(!has_transactions && value(&outcome) == "1"),
+        }
+        assert_eq!((mock.points(2), hedges(&mock)), (usize::from(!has_transactions), 0));
+    }
 }
 
 #[tokio::test(start_paused = true)]
