@@ -24,8 +24,8 @@ const SURGE: Duration = Duration::from_secs(10);
 /// The time after a surge from which requests must be served as before.
 const RECOVERY: Duration = Duration::from_secs(3);
 
-/// Requests are shed at random, so a range that gets few of them may serve none during a surge. Reads of keys at rest go to a
-/// replica instead.
+/// Requests are shed at random, so a range that gets few of them may serve none during a surge. Non-strict reads of keys at rest
+/// are hedged, or fail over to a replica.
 const SHEDDING: Promise = Promise { others: SURGE.saturating_add(RECOVERY), ..INTERRUPTED };
 
 /// Writes or reads a large value on a fixed schedule, whether or not earlier requests were answered. Returns the start and the

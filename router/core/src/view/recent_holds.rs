@@ -13,8 +13,8 @@ use tokio::time::Instant;
 
 /// How long a namespace is remembered.
 const REMEMBERED: Duration = Duration::from_secs(10);
-/// The number of slots that namespaces are hashed to. A collision only delays the hedged reads of a namespace that has
-/// no transactions, which is harmless.
+/// The number of slots that namespaces are hashed to. A collision only makes a namespace without transactions as slow
+/// to read from replicas as one that has them.
 const SLOTS: usize = 64;
 
 /// The namespaces with recent transactions, shared by all workers. Relaxed ordering suffices, because this is only a

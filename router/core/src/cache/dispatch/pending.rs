@@ -62,6 +62,8 @@ pub(super) struct Pending {
     pub(super) is_held: bool,
     /// Whether the operation is a read that only the primary may serve.
     pub(super) needs_primary: bool,
+    /// Whether the operation is a read that went to a replica because the link to its primary was full.
+    pub(super) is_diverted: bool,
     /// The operation's current state.
     pub(super) phase: Phase,
     /// The applied index of the view with which the operation was last sent, or 0 if it was never sent.
@@ -89,6 +91,7 @@ impl Pending {
             may_be_applied: false,
             is_held: false,
             needs_primary: false,
+            is_diverted: false,
             phase: Phase::Ready,
             sent_view: 0,
             sent_epoch: Epoch(0),

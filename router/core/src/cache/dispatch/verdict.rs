@@ -26,8 +26,8 @@ pub(super) enum Next {
     TooFewReplicas,
     /// The node is overloaded. Retry only if the retry budget allows it.
     Overloaded,
-    /// The link to the node is full, so the call was not sent. Reads fail over to another replica, which adds no call.
-    /// Other operations are retried only if the retry budget allows it.
+    /// The link to the node is full, so the call was not sent. A read may fail over to another replica, which adds no
+    /// call. Otherwise retry only if the retry budget allows it.
     LinkFull,
 }
 

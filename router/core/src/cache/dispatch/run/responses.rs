@@ -218,6 +218,9 @@ impl RetryLoop<'_> {
         if let Some(node) = node {
             op.was_tried_at(node, route);
         }
+        if node == route.primary {
+            op.is_diverted = next == Next::LinkFull;
+        }
         let is_in_flight = |node| is_in_flight_to(&self.flights, at, node);
         let is_left = op.target(route, reads, is_in_flight, |_| false).is_some();
         // Failing over costs no retry budget if the node got no call or is not serving, or if the primary has not been
@@ -230,13 +233,21 @@ impl RetryLoop<'_> {
         fails_over
     }
 
-    pub(super) fn back_off(&mut self, at: usize, next: Next) {
+    pub(super) fn back_off(&mut self, at: usize, mut next: Next) {
+        let op = &mut self.ops[at];
+        if op.calls == 0 && std::mem::take(&mut op.is_diverted) {
+            // No replica could serve the read, so the refusal stands.
+            (next, op.last_error) = (Next::LinkFull, Some(Reason::Overloaded));
+        }
         if next.is_shed() && !self.budget_allows() {
             self.batch.dispatcher.counters.exhausted.inc();
             if self.ops[at].calls == 0 {
-                self.give_up(at);
+                return self.give_up(at);
             }
-            return;
+            // The call in flight may get no response, and trying a full link again puts no load on its node.
+            if next != Next::LinkFull {
+                return;
+            }
         }
         let route = self.view.route(self.ops[at].hash);
         let has_no_fallback = match next {

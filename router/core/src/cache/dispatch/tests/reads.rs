@@ -118,24 +118,50 @@ async fn reads_of_a_dead_primary_go_to_a_replica_and_cost_no_budget() {
     assert_eq!((0..100).filter(|_| mock.dispatcher.budget.spend()).count(), 10, "all that can be saved");
 }
 
+/// Cuts the link to the primary, and returns enough waiting reads to fill it. Their refusals spend the retry budget.
+fn fill_link(mock: &MockCluster) -> Vec<impl Future> {
+    mock.network.cut("router", "n1");
+    let mut waiting = vec![Box::pin(mock.get(0, Reads::Strict))];
+    while waiting.last_mut().unwrap().now_or_never().is_none() {
+        waiting.push(Box::pin(mock.get(0, Reads::Strict)));
+    }
+    waiting
+}
+
+fn is_overloaded(outcome: &OwnedOutcome) -> bool {
+    matches!(outcome, OwnedOutcome::Failed(failure) if failure.reason == Reason::Overloaded)
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_read_that_a_full_link_refuses_goes_to_a_replica_except_beside_transactions() {
-    for has_transactions in [false, true] {
-        let mock = three();
-        if has_transactions {
-            mock.dispatcher.view.recent_holds.note(SPACE.0);
-        }
-        // The first refusal comes when the link is full and the retry budget is spent.
-        let mut waiting = vec![Box::pin(mock.get(0, Reads::Strict))];
-        while waiting.last_mut().unwrap().now_or_never().is_none() {
-            waiting.push(Box::pin(mock.get(0, Reads::Strict)));
-        }
-        match mock.get(0, Reads::Fresh).await {
-            OwnedOutcome::Failed(failure) => assert!(has_transactions && failure.reason == Reason::Overloaded),
-            outcome => assert!(!has_transactions && value(&outcome) == "1"),
-        }
-        assert_eq!((mock.points(2), hedges(&mock)), (usize::from(!has_transactions), 0));
-    }
+    let mock = three();
+    let _waiting = fill_link(&mock);
+    assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
+    assert_eq!((mock.points(2), hedges(&mock)), (1, 0));
+    mock.dispatcher.view.recent_holds.note(SPACE.0);
+    assert!(is_overloaded(&mock.get(0, Reads::Fresh).await));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_a_full_link_refuses_fails_at_once_if_no_replica_can_serve_it() {
+    let mock = MockCluster::start(alike(9, 3, &[1, 2]));
+    mock.refuse(2, &Fault::NotCommitted);
+    let _waiting = fill_link(&mock);
+    assert!(is_overloaded(&mock.get(0, Reads::Fresh).await));
+    assert_eq!(mock.points(2), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_returns_from_a_silent_replica_when_the_link_to_its_primary_has_room() {
+    let mock = MockCluster::start(alike(9, 3, &[1, 2]));
+    silent(&mock, 2);
+    let waiting = fill_link(&mock);
+    let (outcome, ()) = tokio::join!(mock.get(0, Reads::Fresh), async {
+        tokio::time::sleep(500 * MILLI).await;
+        drop(waiting);
+        mock.network.heal("router", "n1");
+    });
+    assert_eq!(value(&outcome), "1");
 }
 
 #[tokio::test(start_paused = true)]
