@@ -241,23 +241,41 @@ mod tests {
         }
     }
 
+    /// Queues requests of these sizes, and lets the link carry other bytes for some half seconds.
+    async fn queue_for(queue: &mut LinkQueue<()>, sizes: &[usize], halves: u32) {
+        queue.note_progress(Instant::now());
+        for &bytes in sizes {
+            let sheds_before = Some(Deadline::after(Duration::from_secs(5)));
+            queue.push(Queueing::INTERNAL, Waiter { request: (), since: Instant::now(), sheds_before, bytes });
+        }
+        for _ in 0..halves {
+            tokio::time::advance(STALL / 2).await;
+            queue.note_progress(Instant::now());
+        }
+    }
+
+    fn overload_lasts(queue: &mut LinkQueue<()>) -> bool {
+        let lane = queue.lanes.get_mut(&Share::NO_NAMESPACE).unwrap();
+        lane.gauge.is_overloaded(Instant::now() + Duration::from_secs(1))
+    }
+
     #[tokio::test(start_paused = true)]
     async fn spared_requests_do_not_end_an_overload() {
         let mut queue = LinkQueue::default();
-        for (sizes, halves) in [(vec![1_000_000], 6), ([vec![100; 100], vec![1_000_000]].concat(), 3)] {
-            queue.note_progress(Instant::now());
-            for bytes in sizes {
-                let sheds_before = Some(Deadline::after(Duration::from_secs(5)));
-                queue.push(Queueing::INTERNAL, Waiter { request: (), since: Instant::now(), sheds_before, bytes });
-            }
-            for _ in 0..halves {
-                tokio::time::advance(STALL / 2).await;
-                queue.note_progress(Instant::now());
-            }
-        }
+        queue_for(&mut queue, &[1_000_000], 6).await;
+        queue_for(&mut queue, &[vec![100; 100], vec![1_000_000]].concat(), 3).await;
         let shed = (0..101).filter(|_| matches!(queue.pop(Instant::now(), |_| false), Some(Next::Shed(()))));
         assert_eq!(shed.count(), 1);
-        let lane = queue.lanes.get_mut(&Share::NO_NAMESPACE).unwrap();
-        assert!(lane.gauge.is_overloaded(Instant::now() + Duration::from_secs(1)));
+        assert!(overload_lasts(&mut queue));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_small_request_that_is_too_late_does_not_prolong_an_overload() {
+        for (bytes, lasts) in [(100, false), (1_000_000, true)] {
+            let mut queue = LinkQueue::default();
+            queue_for(&mut queue, &[bytes, 1_000_000], 9).await;
+            assert!(matches!(queue.pop(Instant::now(), |_| false), Some(Next::Shed(()))));
+            assert_eq!(overload_lasts(&mut queue), lasts, "{bytes}");
+        }
     }
 }
