@@ -34,14 +34,14 @@ pub(crate) fn cancel_on_signal(on_stop: impl FnOnce() + Send + 'static) -> anyho
     let token = cancel.clone();
     let wait = move || {
         let first = runtime.block_on(signals.next());
+        // The log comes first, because the process may exit as soon as the token is cancelled.
+        let advice = if first == HANGUP { "" } else { "; a second signal stops at once" };
+        tracing::info!("{first} received: draining{advice}");
         on_stop();
         token.cancel();
         if first == HANGUP {
-            tracing::info!("{first} received: draining");
             let name = runtime.block_on(signals.next_except_hangup());
             tracing::info!("{name} received: still draining; a second signal stops at once");
-        } else {
-            tracing::info!("{first} received: draining; a second signal stops at once");
         }
         let name = runtime.block_on(signals.next_except_hangup());
         tracing::warn!("{name} received again: stopping at once");
