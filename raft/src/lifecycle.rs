@@ -220,8 +220,9 @@ impl Lifecycle {
         let Some(answer) = self.shared.cancel.run_until_cancelled(asked).await else { return Ok(()) };
         match answer {
             Ok((_, Ok(Reply::Registered(node, replaced)))) => {
+                self.set_standing(Standing::Registered { cluster, node }).await?;
                 tracing::info!(node.id = node.0, cluster = cluster.0, ?replaced, "registered with the cluster");
-                self.set_standing(Standing::Registered { cluster, node }).await
+                Ok(())
             }
             Ok((_, Err(Rejection::NodeGone(node)))) => Err(RunError::Removed(node)),
             Ok((_, Err(Rejection::NotFormed))) => Ok(()),
