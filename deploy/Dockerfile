@@ -81,7 +81,7 @@ RUN cargo build --profile "$PROFILE" --locked --bin ringhold && \
 FROM dependencies AS build
 COPY . .
 ARG PROFILE=dist
-# What `ringhold --version` says, such as 0.6.0+3f2a1bc4d.
+# What `ringhold --version` says, such as 0.7.0+3f2a1bc4d.
 ARG RINGHOLD_VERSION
 RUN cargo build --profile "$PROFILE" --locked --bin ringhold && cp /target/*/ringhold /ringhold
 

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -62,7 +62,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -80,7 +80,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -98,7 +98,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 data:
   CACHE_MAX_ITEMS: "0"
@@ -114,7 +114,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -137,7 +137,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -158,7 +158,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -175,7 +175,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: router
       annotations:
@@ -213,7 +213,7 @@ spec:
               app.kubernetes.io/component: router
       containers:
         - name: router
-          image: ringhold:0.6.0
+          image: ringhold:0.7.0
           imagePullPolicy: IfNotPresent
           args: [router]
           envFrom:
@@ -263,7 +263,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
   annotations:
@@ -287,7 +287,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: node
       annotations:
@@ -324,7 +324,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: ringhold:0.6.0
+          image: ringhold:0.7.0
           imagePullPolicy: IfNotPresent
           args: [node]
           envFrom:

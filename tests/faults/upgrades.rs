@@ -28,6 +28,13 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, replicas: 2, proxies: false };
 // A multi-threaded runtime keeps the Redis clients running while the test blocks on a process's exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_09923943_fails_no_request_and_loses_no_key() {
+    let ground = upgrade("09923943", FeatureLevel::V7).await;
+    old_backup_restores(&ground, &release("09923943"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_8160781_fails_no_request_and_loses_no_key() {
     let ground = upgrade("8160781", FeatureLevel::V6).await;
     old_backup_restores(&ground, &release("8160781"));

@@ -14,7 +14,7 @@ HELM_3, HELM_4 = os.environ["RINGHOLD_HELM_3"], "helm"
 def released(plane: ControlPlane, pods: Pods) -> None:
     """Each released chart is upgraded with --reuse-values, and keeps its StatefulSet and items. The last one is also rolled back."""
     release = Release(plane, pods)
-    for commit, installer, upgrader in zip(RELEASED, (HELM_3,) * 2 + (HELM_4,) * 4, (HELM_3,) + (HELM_4,) * 5, strict=True):
+    for commit, installer, upgrader in zip(RELEASED, (HELM_3,) * 2 + (HELM_4,) * 5, (HELM_3,) + (HELM_4,) * 6, strict=True):
         release.program = installer
         release.install(chart=released_chart(commit, plane.folder))
         before = plane.call("GET", f"{APPS}/statefulsets/cache-node")

@@ -13,7 +13,7 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
     assert_eq!(
         lines,
         [
-            "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 7",
+            "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 8",
             "factor  2 replicas of each range; a write needs 1 in sync",
             "ranges  8 in all, 7 fully replicated; 1 lack a replica; 1 being filled; 2 reset so far after losing all replicas",
             "down    node 2; start it again, or `ringhold cluster remove 2` if it will never return",

@@ -25,6 +25,12 @@ async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
 
 #[tokio::test]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_09923943_can_be_rolled_back_only_while_the_level_is_held() {
+    roll_back("09923943", FeatureLevel::V7).await;
+}
+
+#[tokio::test]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_8160781_can_be_rolled_back_only_while_the_level_is_held() {
     roll_back("8160781", FeatureLevel::V6).await;
 }

@@ -184,6 +184,7 @@ const HEADLINES: [&str; FeatureLevel::CURRENT.0 as usize] = [
     "maintenance mode, faster listings without a total, catching up without a full fill, the full check for outdated data folders, warnings about lost items after a restart, 128 tags per item, write-behind from memory, dictionary compression",
     "the check for outdated data folders of nodes that are down during a change of configuration, keeping stored items when a node is late after a power cut, keeping track of rows whose encryption key is missing, cheaper invalidations, pipelined PUBLISH",
     "exact hit rates with stale items, memory analytics by pattern on large nodes, checksums of rows, failover from sick disks",
+    "settings that cover all backends, cache settings that follow the nodes' environment",
 ];
 
 impl FeatureLevel {

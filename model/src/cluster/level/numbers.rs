@@ -19,9 +19,11 @@ impl FeatureLevel {
     pub const V6: Self = Self(6);
     /// Level 7, the level of release 0.6.0.
     pub const V7: Self = Self(7);
+    /// Level 8, the level of release 0.7.0.
+    pub const V8: Self = Self(8);
     /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
     /// must compare with the level that introduced the feature, never with this constant.
-    pub const CURRENT: Self = Self::V7;
+    pub const CURRENT: Self = Self::V8;
 
     /// The former name of [`Self::V0`].
     #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]

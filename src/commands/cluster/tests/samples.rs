@@ -2,7 +2,7 @@
 
 /// The response of `GET /api/cluster` while a replica is being filled.
 pub(in crate::commands) const STATUS: &str = r#"{"success": true, "cluster": "5d1f0c3a9b7e4286", "leader": 1, "term": 3,
-    "version": 42, "feature_level": 7, "last_log": 42, "voters": [1], "learners": [2], "gone": [], "nodes": [
+    "version": 42, "feature_level": 8, "last_log": 42, "voters": [1], "learners": [2], "gone": [], "nodes": [
     {"id": 1, "state": "active", "membership": "active", "is_alive": true, "has_lease": true, "since_ms": 120,
      "is_stopping": false, "uptime_seconds": 86400, "zone": "eu-1", "weight": 100, "is_leader": true, "is_voter": true,
      "primary_ranges": 5, "copy_ranges": 3, "pending_ranges": 0, "ranges": 8, "planned_ranges": 5, "share": 0.6,
