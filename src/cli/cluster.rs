@@ -1,5 +1,6 @@
 //! Arguments of `ringhold cluster`.
 
+use ringhold_model::cluster::Field;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
@@ -180,7 +181,7 @@ pub(crate) struct SettingsArgs {
     #[arg(long, value_name = "REPLICAS")]
     pub(crate) min_in_sync: Option<u8>,
     /// Bytes per second that one node may send to fill new replicas, such as 64mb; 0 means no limit
-    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::FillBytesPerS))]
     pub(crate) fill_bytes_per_s: Option<u64>,
     /// How long a node may be down before its replicas are rebuilt elsewhere, as seconds or a duration such as 5m
     #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
@@ -228,7 +229,7 @@ pub(crate) struct QuotaArgs {
     #[serde(skip)]
     pub(crate) namespace: String,
     /// Maximum size of all its items, as bytes or with a unit such as 1gb, replicas not counted
-    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::QuotaMemory))]
     pub(crate) max_memory: Option<u64>,
     /// Maximum number of its items
     #[arg(long, value_name = "ITEMS")]
@@ -237,10 +238,10 @@ pub(crate) struct QuotaArgs {
     #[arg(long, value_name = "OPERATIONS")]
     pub(crate) max_operations_per_second: Option<u64>,
     /// Maximum size of a value, such as 64kb
-    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::QuotaValueSize))]
     pub(crate) max_value_size: Option<u64>,
     /// Memory that other namespaces cannot evict, such as 100mb, replicas not counted; 0: none [default: unchanged]
-    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::ReservedMemory))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reserved_memory: Option<u64>,
     /// Items that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]

@@ -1,5 +1,6 @@
 //! Parses the command line into a [`Cli`], and provides the value parsers for single arguments.
 
+use ringhold_model::cluster::Field;
 use std::{ffi::OsString, time::Duration};
 
 use clap::{Command, CommandFactory, FromArgMatches, error::ErrorKind};
@@ -186,6 +187,11 @@ pub(super) fn days(text: &str) -> Result<u32, String> {
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let hint = || "give bytes, such as 1048576, or a size such as 64kb, 512mb or 1GiB".to_owned();
     text.parse().ok().or_else(|| units::parse_size(text)).ok_or_else(hint)
+}
+
+/// Returns a parser like [`size`] for a field of the configuration, which refuses a tiny size without a unit.
+pub(super) fn size_of(field: Field) -> impl Fn(&str) -> Result<u64, String> + Clone {
+    move |text| field.missing_unit(text).map_or_else(|| size(text), Err)
 }
 
 /// Like [`size`], but limited to the possible size of one value.

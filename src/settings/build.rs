@@ -115,8 +115,11 @@ fn founding(reader: &mut Reader<'_>, limits: Limits, warnings: &mut Vec<String>)
             ));
         }
     }
-    if let Some(warning) = reader.parsed("CACHE_MAX_MEMORY", |text| Some(Field::MaxMemory.unit_warning(text))) {
-        warnings.push(format!("CACHE_MAX_MEMORY: {warning}"));
+    if let Some(message) = reader.parsed("CACHE_MAX_MEMORY", |text| Some(Field::MaxMemory.missing_unit(text))) {
+        if reader.is_flag("CACHE_MAX_MEMORY") {
+            reader.refuse("CACHE_MAX_MEMORY", "a size with a unit, such as 512MiB, or 512B for bytes");
+        }
+        warnings.push(format!("CACHE_MAX_MEMORY is read as bytes, and only by a new cluster: {message}"));
     }
     let config = CacheConfig {
         backend: reader.word("CACHE_BACKEND"),

@@ -94,6 +94,11 @@ impl<'a> Reader<'a> {
         self.given.get(Self::variable(name)).1 != Origin::Default
     }
 
+    /// Returns whether `name` was given on the command line.
+    pub(crate) fn is_flag(&self, name: &'static str) -> bool {
+        self.given.get(Self::variable(name)).1 == Origin::Flag
+    }
+
     fn variable(name: &'static str) -> &'static Variable {
         Variable::named(name).expect("the names read are those of the table, as a test reads them all")
     }

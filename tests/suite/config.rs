@@ -20,15 +20,14 @@ async fn the_config_is_read_with_the_default_backend_and_its_version() {
 }
 
 #[tokio::test]
-async fn post_replaces_and_what_is_left_out_takes_the_seeds_default() {
+async fn post_keeps_the_fields_that_it_is_not_given() {
     let api = shared::api();
     api.patch("/api/cache/config", &json!({"max_items": 7, "default_ttl": 5, "cleanup_interval": 9})).await.ok();
     let answer = api.post("/api/cache/config", &json!({"backend": "memory", "max_memory": 5_000_000})).await;
     insta::assert_json_snapshot!(shown(&answer.ok()));
     assert_eq!(answer.header("x-cache-coverage"), Some("3/3"));
-    assert_eq!(config(&api).await, answer.ok()["config"]);
     api.post("/api/cache/config", &json!({})).await.ok();
-    assert_eq!(config(&api).await["max_memory"], 104_857_600);
+    assert_eq!(config(&api).await, answer.ok()["config"]);
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use super::{
     access::{AccessCommand, AccessRejection},
     audit::{Caller, PlainCommand},
     configuration::{Edits, Guard, Purpose},
+    environment::StartSettings,
     quota::Quota,
     saved_ranges::SavedRanges,
     start_token::Starts,
@@ -411,6 +412,17 @@ pub enum Command {
         saved: Option<SavedRanges>,
         /// The other nodes that are serving.
         serving: Vec<NodeId>,
+    },
+    /// Records the cache settings of a node's process, and applies those that have changed since its previous start.
+    NoteSettings {
+        /// The node that is starting or running.
+        node: NodeId,
+        /// The random id of the node's data folder.
+        birth: u64,
+        /// The settings.
+        start: StartSettings,
+        /// The Unix time in milliseconds, for the history and the audit log.
+        at_ms: u64,
     },
 }
 

@@ -177,15 +177,15 @@ impl ClusterState {
             .chain(self.notifications.keys())
             .chain(&self.nearest_reads)
             .chain(&self.memory_acks)
-            .chain(&self.dictionary_namespaces);
+            .chain(&self.dictionary_namespaces)
+            .chain(self.mapped_fields.keys().filter_map(|(owner, _)| owner.namespace()));
         if let Some(id) = with_settings.find(|id| !self.namespaces.contains_key(id)) {
             broken.push(format!("namespace {id} has settings but does not exist"));
         }
-        let default = self.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
         for (&(id, backend), own) in &self.own_fields {
-            let [config, parent] = [id, default].map(|id| self.config_of(id, backend).0);
+            let (config, parent) = (self.config_of(id, backend).0, self.inherited_config(id, backend));
             let mut inherited = Section::Cache.fields().filter(|field| !own.contains(field));
-            if id == default || own.is_empty() || !self.configs.contains_key(&(id, backend)) {
+            if !self.configs.contains_key(&(id, backend)) {
                 broken.push(format!("namespace {id} lists own fields on {backend:?} that it cannot have"));
             } else if let Some(field) = inherited.find(|field| field.in_config(&config) != field.in_config(&parent)) {
                 broken.push(format!("namespace {id} has not inherited {field:?} on {backend:?}"));

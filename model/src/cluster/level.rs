@@ -31,7 +31,7 @@ mod numbers;
 
 use std::borrow::Cow;
 
-use super::{AccessCommand, ClusterState, Command, Edits, Reply};
+use super::{AccessCommand, ClusterState, Command, Edits, Owner, Purpose, Reply};
 use crate::{
     config::{Backend, CacheConfig, ConfigPatch, Strategy},
     ids::FeatureLevel,
@@ -112,6 +112,7 @@ impl Command {
             Self::SetNotifications { .. } => FeatureLevel::CHANGE_FEED,
             Self::Exclude { .. } => FeatureLevel::MEMBER_EXCLUSION,
             Self::NodeResume { .. } => FeatureLevel::WARM_RESTARTS,
+            Self::Configure { purpose: Purpose::Post(..) | Purpose::Setting(..), .. } => FeatureLevel::COVERING_FIELDS,
             Self::Configure { edits, .. } => level_of_edits(edits),
             Self::Guarded { command, .. } => higher(FeatureLevel::GUARDED_COMMANDS, command.get().level()),
             Self::NoteStart { .. } => FeatureLevel::START_TOKENS,
@@ -121,6 +122,7 @@ impl Command {
             Self::ForgetLoss { .. } => FeatureLevel::RECENT_LOSSES,
             Self::NoteBackendUse { .. } => FeatureLevel::BACKEND_USES,
             Self::NodeReturn { .. } => FeatureLevel::STANDBYS,
+            Self::NoteSettings { .. } => FeatureLevel::NODE_SETTINGS,
             Self::RemoveReplaced { .. } => FeatureLevel::AUTOMATIC_REMOVAL,
             // `RaiseLevel` must be allowed at level 0, or a cluster could never leave that level. This is safe, because
             // the leader proposes it only when all nodes can decode it.
@@ -132,10 +134,12 @@ impl Command {
 /// Returns the level of the newest field that the edits name.
 const fn level_of_edits(edits: &Edits) -> FeatureLevel {
     let (mut level, mut owners) = (FeatureLevel::CONFIG_FIELDS, edits.as_slice());
-    while let [(_, values), other_owners @ ..] = owners {
+    while let [(owner, values), other_owners @ ..] = owners {
         let mut values = values.as_slice();
         while let [(field, _), other_values @ ..] = values {
-            (level, values) = (higher(level, field.level()), other_values);
+            let is_covering = field.covers_backends() && matches!(owner, Owner::Namespace(_));
+            let needed = if is_covering { FeatureLevel::COVERING_FIELDS } else { field.level() };
+            (level, values) = (higher(level, needed), other_values);
         }
         owners = other_owners;
     }

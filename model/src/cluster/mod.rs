@@ -21,6 +21,7 @@ mod apply;
 mod audit;
 mod command;
 mod configuration;
+mod environment;
 pub(crate) mod format;
 mod invariants;
 mod level;
@@ -54,8 +55,10 @@ pub use command::{Command, Outcome, Proposal, Rejection, Reply, RequestId, Seed}
 pub(crate) use configuration::Kind;
 pub use configuration::{
     Configuration, Desired, Difference, Edits, Field, Guard, HISTORY_BYTES_MAX, History, MESSAGE_CHARS_MAX, Owner,
-    Past, Purpose, REVISIONS_MAX, Revision, Section, Setting, TENANT_REVISIONS_MAX, differences, fingerprint,
+    Past, Purpose, REVISIONS_MAX, Revision, Section, Setting, TENANT_REVISIONS_MAX, backend_edits, differences,
+    fingerprint,
 };
+pub use environment::{CacheSettings, Environment, StartSettings};
 pub use format::{FORMAT_VERSION, FormatFault};
 pub use maintenance::Maintenance;
 pub use moves::PlannedMove;

@@ -23,6 +23,7 @@ impl Command {
             | Self::NoteValueKeys { .. }
             | Self::RaiseLevel { .. }
             | Self::NoteStart { .. }
+            | Self::NoteSettings { .. }
             | Self::CountMaintenance { .. }
             | Self::NoteSaving { .. }
             | Self::ForgetLoss { .. }

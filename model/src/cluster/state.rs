@@ -9,6 +9,7 @@ use super::{
     audit::AuditLog,
     command::{Outcome, RequestId},
     configuration::{Field, History, Owner},
+    environment::Environment,
     maintenance::Maintenance,
     quota::Quota,
     reservation::Reservation,
@@ -261,7 +262,7 @@ pub struct ClusterState {
     pub deposed_at: BTreeMap<NodeId, u64>,
     /// The namespaces with `read_from=nearest`. Format version 4 omits this field and the following ones.
     pub nearest_reads: BTreeSet<NamespaceId>,
-    /// The fields that are set in those entries of `configs` that inherit their other fields from the namespace `default`.
+    /// The fields that are set in those entries of `configs` that inherit their other fields.
     pub own_fields: BTreeMap<(NamespaceId, Backend), BTreeSet<Field>>,
     /// The recent revisions of the configuration.
     pub history: History,
@@ -281,12 +282,14 @@ pub struct ClusterState {
     pub unused_backends: BTreeSet<Backend>,
     /// The `lfu_aging` with which the cluster was formed, if that was at feature level 7 or later.
     pub(super) default_lfu_aging: Option<LfuAging>,
-    /// The values that are set for the [mapped](Field::is_mapped) fields.
+    /// The values that are set for the [mapped](Field::is_mapped) fields, and for all backends of a namespace.
     pub(super) mapped_fields: BTreeMap<(Owner<NamespaceId>, Field), u64>,
     /// The `Gone` nodes that the leader has removed by itself. They may join again.
     pub(super) removed_automatically: BTreeSet<NodeId>,
     /// The standbys of the ranges that have any (rule C10).
     pub(super) standbys: BTreeMap<RangeId, Vec<Member>>,
+    /// The cache settings of the nodes. Format version 7 omits this field and the following ones.
+    pub environment: Environment,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -316,10 +319,10 @@ impl ClusterState {
     }
 
     /// Returns a copy of this state for routers, without the audit log, the history, the remembered outcomes of recent
-    /// proposals and the start tokens.
+    /// proposals, the start tokens and the nodes' settings.
     ///
-    /// Each of the first three can be larger than the rest of the state. Only the state machine needs the outcomes and the
-    /// tokens, and routers read the other two with separate RPC methods.
+    /// Each of the first three can be larger than the rest of the state. Routers read the first two with separate RPC
+    /// methods, and only nodes need the others.
     pub fn without_memory(&self) -> Self {
         // Name every field here and in the result, so that a new field of the state does not compile until someone has
         // decided whether routers get it.
@@ -373,6 +376,7 @@ impl ClusterState {
             mapped_fields: self.mapped_fields.clone(),
             removed_automatically: self.removed_automatically.clone(),
             standbys: self.standbys.clone(),
+            environment: Environment::default(),
         }
     }
 

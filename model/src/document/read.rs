@@ -7,7 +7,7 @@ use super::{
 use crate::{
     cluster::{Field, Owner, Rejection, Section, Setting},
     config::Backend,
-    key::{NAMESPACES_MAX, is_namespace},
+    key::{DEFAULT_NAMESPACE, NAMESPACES_MAX, is_namespace},
 };
 
 /// The number of mistakes after which the rest of a document is not checked.
@@ -23,13 +23,15 @@ struct Reader {
     mistakes: Vec<Mistake>,
     warnings: Vec<Mistake>,
     prune: bool,
+    /// Whether the document was exported before release 0.7.0, which wrote small sizes without a unit.
+    is_old_export: bool,
 }
 
 pub(super) fn document(root: &Node, prune: bool) -> Result<(Document, Vec<Mistake>), Vec<Mistake>> {
     let Node::Map(entries) = root else {
         return Err(vec![Mistake::new(1, "the document must be a mapping with the keys cluster and namespaces")]);
     };
-    let mut reader = Reader { prune, ..Reader::default() };
+    let mut reader = Reader { prune, is_old_export: is_old_export(root), ..Reader::default() };
     for entry in entries {
         match (&*entry.key, &*entry.value) {
             ("version", Node::Text(version)) if *version == VERSION.to_string() => {}
@@ -47,6 +49,23 @@ pub(super) fn document(root: &Node, prune: bool) -> Result<(Document, Vec<Mistak
     mistakes.sort_by_key(|mistake| mistake.line);
     mistakes.dedup();
     if mistakes.is_empty() { Ok((document, warnings)) } else { Err(mistakes) }
+}
+
+/// Returns whether a document has the shape of an export before release 0.7.0: a version, every field of the backend
+/// `memory` in the namespace `default`, and none for all its backends.
+fn is_old_export(root: &Node) -> bool {
+    let has = |path: &[&str]| {
+        let child = |node, key: &&str| match node {
+            &Node::Map(ref entries) => entries.iter().find(|entry| *entry.key == **key).map(|entry| &*entry.value),
+            _ => None,
+        };
+        path.iter().try_fold(root, child).is_some()
+    };
+    has(&["version"])
+        && Section::Cache.fields().all(|field| {
+            has(&["namespaces", DEFAULT_NAMESPACE, "backends", "memory", field.name()])
+                && !has(&["namespaces", DEFAULT_NAMESPACE, field.name()])
+        })
 }
 
 impl Reader {
@@ -121,19 +140,24 @@ impl Reader {
     }
 
     fn field(&mut self, entry: &Entry, owner: &Owner, section: Section) {
-        let Some(field) = section.fields().find(|field| field.name() == &*entry.key) else {
+        let fields = || section.fields().chain(Field::covering().filter(|_| section == Section::Namespace));
+        let Some(field) = fields().find(|field| field.name() == &*entry.key) else {
             let nested = ["quota", "backends"].into_iter().filter(|_| section == Section::Namespace);
-            return self.unknown(entry, &section.fields().map(Field::name).chain(nested).collect::<Vec<_>>());
+            return self.unknown(entry, &fields().map(Field::name).chain(nested).collect::<Vec<_>>());
         };
         let name = field.name();
         let value = match &*entry.value {
             Node::Null => Ok(None),
-            Node::Text(text) => {
-                if let Some(warning) = field.unit_warning(text) {
+            // An export gave a unit to every multiple of 1 KiB, so such a number was typed.
+            Node::Text(text)
+                if self.is_old_export && field.is_size() && text.parse().is_ok_and(|size: u64| size % 1_024 != 0) =>
+            {
+                if let Some(warning) = field.missing_unit(text) {
                     self.warn(entry, warning);
                 }
-                field.read(text).map(Some)
+                field.read(&format!("{text}B")).map(Some)
             }
+            Node::Text(text) => field.read(text).map(Some),
             Node::Empty => Err(format!("{name} has no value; give one, or null to unset it")),
             Node::List(_) | Node::Map(_) => Err(format!("{name} takes a single value")),
         };
@@ -158,6 +182,7 @@ fn advice(key: &str, known: &[&str]) -> String {
         Section::Cluster => "cluster",
         Section::Namespace => "namespaces.NAME",
         Section::Quota => "namespaces.NAME.quota",
+        Section::Cache if field.covers_backends() => "namespaces.NAME",
         Section::Cache => "namespaces.NAME.backends.BACKEND",
     };
     let places: Vec<_> = Field::ALL.iter().rev().filter(|field| field.name() == key).map(place).collect();

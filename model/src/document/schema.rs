@@ -15,7 +15,8 @@ const TIME: &str = r"^([0-9]+|([0-9]+ *[a-zA-Z]+ *)+)$";
 /// Returns the JSON Schema of the document.
 pub fn schema() -> Value {
     let backends = Backend::ALL.iter().map(|backend| (backend.as_str(), json!({"$ref": "#/definitions/cache"})));
-    let namespace = fields(Section::Namespace).chain([
+    let covering = Field::covering().map(|field| (field.name(), field_schema(field)));
+    let namespace = covering.chain(fields(Section::Namespace)).chain([
         ("quota", mapping("The limits and reservations in the whole cluster.", fields(Section::Quota))),
         ("backends", mapping("The cache configuration on each backend.", backends)),
     ]);

@@ -107,12 +107,13 @@ fn aliases_cannot_make_a_document_huge_or_deep() {
 }
 
 #[test]
-fn null_for_a_section_and_a_forgotten_unit_are_warned_of() {
+fn null_for_a_section_is_warned_of_and_a_forgotten_unit_is_a_mistake() {
     let text = "cluster: null\nnamespaces:\n  new:\n  a: ~\n  b:\n    quota: null\n    backends:\n      file: null\n      \
-        memory: {max_memory: 256, max_items: 256, strategy: null}\n  c:\n    quota: {max_memory: 48kb, max_value_size: 4096}\n";
+        memory: {max_memory: 256B, max_items: 256, strategy: null}\n  c:\n    quota: {max_memory: 48kb, max_value_size: 4096}\n";
     let warnings = |prune| Document::parse_with_warnings(text, prune).unwrap().1;
-    assert_eq!(warnings(false).iter().map(|warning| warning.line).collect::<Vec<_>>(), [1, 4, 6, 8, 9]);
+    assert_eq!(warnings(false).iter().map(|warning| warning.line).collect::<Vec<_>>(), [1, 4, 6, 8]);
     assert!(warnings(false)[2].message.starts_with("`quota: null` unsets nothing"));
-    let pruning = warnings(true);
-    assert!(pruning.len() == 1 && pruning[0].message.ends_with("write 256MiB"), "pruning does unset: {pruning:?}");
+    assert_eq!(warnings(true), [], "pruning does unset");
+    let mistakes = Document::parse(&format!("version: 1\n{}", text.replace("256B", "256"))).unwrap_err();
+    assert!(mistakes.len() == 1 && mistakes[0].message.contains("write 256MiB"), "{mistakes:?}");
 }

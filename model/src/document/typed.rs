@@ -1,6 +1,9 @@
 //! Fields and values as people type them, in a document or on the command line.
 
-use crate::cluster::{Field, Kind, Section};
+use crate::{
+    cluster::{Field, Kind, Section},
+    units,
+};
 
 /// The size below which a number without a unit was probably meant as mebibytes.
 const PLAUSIBLE_BYTES_MIN: u64 = 1 << 20;
@@ -41,16 +44,26 @@ impl Field {
 
     /// Parses a value. The error is a sentence that describes the valid values.
     pub fn read(self, text: &str) -> Result<u64, String> {
+        self.missing_unit(text).map_or(Ok(()), Err)?;
         self.parse(text).map_err(|valid| format!("{} cannot be {text:?}; give {valid}", self.name()))
     }
 
-    /// Returns a warning if `text` is a size without a unit, and so small that the unit was probably forgotten.
-    pub fn unit_warning(self, text: &str) -> Option<String> {
+    /// Returns a message if `text` is a size without a unit, and so small that the unit was probably forgotten.
+    pub fn missing_unit(self, text: &str) -> Option<String> {
+        let is_bare = !text.contains(|letter: char| letter.is_ascii_alphabetic());
+        let size = units::parse_size(text).filter(|size| is_bare && self.needs_unit(*size))?;
+        Some(format!("{} needs a unit; write {size}MiB, or {size}B if you do mean bytes", self.name()))
+    }
+
+    /// Returns a value as [`Self::read`] accepts it.
+    pub fn typed(self, value: u64) -> String {
+        let text = self.text(value);
+        if self.missing_unit(&text).is_some() { text + "B" } else { text }
+    }
+
+    /// Returns whether a value is a size that is accepted only with a unit.
+    pub(super) fn needs_unit(self, value: u64) -> bool {
         let plausible = if self == Self::QuotaValueSize { PLAUSIBLE_VALUE_BYTES_MIN } else { PLAUSIBLE_BYTES_MIN };
-        let size = text.parse().ok().filter(|size| self.is_size() && (1..plausible).contains(size))?;
-        Some(format!(
-            "{} is only {size} bytes, because a size without a unit is in bytes; for mebibytes, write {size}MiB",
-            self.name()
-        ))
+        self.is_size() && (1..plausible).contains(&value)
     }
 }

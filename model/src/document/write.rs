@@ -32,15 +32,15 @@ type Entries<'a> = Vec<(&'a str, Item<'a>)>;
 
 /// Returns the document that describes a cluster. Equal configurations give equal text, so that it can be kept in Git.
 ///
-/// The cluster settings and the configurations of the namespace `default` are written in full, so that the document also
-/// overrides the settings that another cluster was started with. Other namespaces get only the fields that are set.
+/// The cluster settings and the configuration of the namespace `default` are written in full, so that the document also
+/// overrides the settings that another cluster was started with. Fields that can be inherited are written only if they are set.
 pub fn export(state: &ClusterState, format: Format) -> String {
     let mut namespaces: Vec<_> = state.namespaces.iter().map(|(id, namespace)| (&*namespace.name, *id)).collect();
     namespaces.sort_unstable_by_key(|(name, _)| (*name != DEFAULT_NAMESPACE, *name));
     let namespaces = namespaces.into_iter().map(|(name, id)| (name, namespace(state, id, name == DEFAULT_NAMESPACE)));
     let root = vec![
         ("version", Item::Value(json!(VERSION))),
-        ("cluster", Item::Map(section(state, Owner::Cluster, Section::Cluster, true))),
+        ("cluster", Item::Map(entries(state, Owner::Cluster, Section::Cluster.fields(), |_| true))),
         ("namespaces", Item::Map(namespaces.collect())),
     ];
     let mut text = String::new();
@@ -53,28 +53,40 @@ pub fn export(state: &ClusterState, format: Format) -> String {
 
 fn namespace(state: &ClusterState, id: NamespaceId, is_default: bool) -> Item<'static> {
     let unless_empty = |key, entries: Entries<'static>| (!entries.is_empty()).then_some((key, Item::Map(entries)));
+    let is_covering = |field: Field| field.covers_backends() && state.has_covering_fields();
     let backend = |&backend: &Backend| {
-        let (config, _) = state.config_of(id, backend);
-        let is_changed = Section::Cache.fields().any(|field| field.in_config(&config) != state.default_of(field));
-        if is_default && backend != Backend::Memory && !is_changed {
-            return None;
-        }
-        unless_empty(backend.as_str(), section(state, Owner::Space(id, backend), Section::Cache, is_default))
+        let (owner, (config, _)) = (Owner::Space(id, backend), state.config_of(id, backend));
+        let is_changed = |field: Field| !is_covering(field) && field.in_config(&config) != state.default_of(field);
+        let is_full = is_default && (backend == Backend::Memory || Section::Cache.fields().any(is_changed));
+        let is_written = |field: &Field| is_full || !is_default || is_covering(*field);
+        let fields = Section::Cache.fields().filter(is_written);
+        unless_empty(backend.as_str(), entries(state, owner, fields, |field| is_full && !is_covering(field)))
     };
-    let mut entries = section(state, Owner::Namespace(id), Section::Namespace, false);
-    entries.extend(unless_empty("quota", section(state, Owner::Namespace(id), Section::Quota, false)));
-    entries.extend(unless_empty("backends", Backend::ALL.iter().filter_map(backend).collect()));
-    Item::Map(entries)
+    let owner = Owner::Namespace(id);
+    let mut all = entries(state, owner, Field::covering().filter(|field| is_covering(*field)), |_| is_default);
+    all.extend(entries(state, owner, Section::Namespace.fields(), |_| false));
+    all.extend(unless_empty("quota", entries(state, owner, Section::Quota.fields(), |_| false)));
+    all.extend(unless_empty("backends", Backend::ALL.iter().filter_map(backend).collect()));
+    Item::Map(all)
 }
 
-/// Returns the fields of a section that are set, and with `is_full` also the others, with their built-in defaults.
-fn section(state: &ClusterState, owner: Owner<NamespaceId>, section: Section, is_full: bool) -> Entries<'static> {
+/// Returns those of the fields that are set, and with their built-in defaults those that `is_always_written` selects.
+fn entries(
+    state: &ClusterState,
+    owner: Owner<NamespaceId>,
+    fields: impl Iterator<Item = Field>,
+    is_always_written: impl Fn(Field) -> bool,
+) -> Entries<'static> {
     let entry = |field: Field| {
-        let value = state.own_value(owner, field).or_else(|| is_full.then(|| field.built_in()))?;
-        Some((field.name(), Item::Value(field.with_unit(value))))
+        let value = state.own_value(owner, field).or_else(|| is_always_written(field).then(|| field.built_in()))?;
+        let written = match field.with_unit(value) {
+            Value::Number(_) if field.needs_unit(value) => json!(format!("{value}B")),
+            written => written,
+        };
+        Some((field.name(), Item::Value(written)))
     };
     // During an upgrade, the document may be applied through a router that does not know the newest fields.
-    section.fields().filter(|field| !field.is_temporary() && state.knows(*field)).filter_map(entry).collect()
+    fields.filter(|field| !field.is_temporary() && state.knows(*field)).filter_map(entry).collect()
 }
 
 fn write_yaml(out: &mut String, entries: &Entries<'_>, indentation: usize) {

@@ -8,6 +8,7 @@ use std::{
 };
 
 use ringhold_model::{
+    FeatureLevel,
     cluster::{Caller, ClusterState, Command, NodeState, Rejection, Reply},
     wire,
 };
@@ -122,7 +123,9 @@ impl WorkState {
             return true;
         }
         let name = name(&command);
-        match propose_as_leader(shared, self.lead, for_the_audit_log(command), COMMAND_MAX).await {
+        match propose_as_leader(shared, self.lead, for_the_audit_log(command, shared.view.state().level), COMMAND_MAX)
+            .await
+        {
             Ok((_, Reply::Moved(0) | Reply::Ranges { touched: 0, .. })) => {
                 self.futile.insert(digest, Instant::now());
                 true
@@ -150,13 +153,18 @@ impl WorkState {
     }
 }
 
-/// Wraps the removal of a node, so that operators find it beside their own.
-fn for_the_audit_log(command: Command) -> Command {
-    let Command::RemoveReplaced { node, .. } = command else { return command };
-    tracing::warn!(
-        node.id = node.0,
-        "removing a node from the cluster, because it was replaced and has been down for remove_after_s"
-    );
+/// Wraps the removal of a node, and an upgrade that converts the configuration, so that operators find them beside their
+/// own changes. `level` is the cluster's present feature level.
+fn for_the_audit_log(command: Command, level: FeatureLevel) -> Command {
+    match command {
+        Command::RemoveReplaced { node, .. } => tracing::warn!(
+            node.id = node.0,
+            "removing a node from the cluster, because it was replaced and has been down for remove_after_s"
+        ),
+        Command::RaiseLevel { level: new, .. }
+            if new >= FeatureLevel::COVERING_FIELDS && level >= FeatureLevel::AUDIT_LOG => {}
+        _ => return command,
+    }
     let at_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
     command.audited(Caller { who: "leader".to_owned(), request_id: String::new(), at_ms })
 }

@@ -62,8 +62,8 @@ async fn get(name: Option<&str>, backend: Option<&str>, client: &Client) -> Resu
 }
 
 async fn set(fields: &[(Field, &str)], backend: Option<&str>, client: &Client) -> Result<(), Failure> {
-    for warning in fields.iter().filter_map(|(field, text)| field.unit_warning(text)) {
-        print_note(&format!("warning: {warning}"));
+    if let Some(message) = fields.iter().find_map(|(field, text)| field.missing_unit(text)) {
+        return Err(Failure::usage(message));
     }
     if fields.iter().all(|(field, _)| is_in_cache_config(*field)) {
         let changed: Vec<_> = fields.iter().map(|(field, _)| *field).collect();
@@ -139,6 +139,9 @@ async fn change(fields: &[Field], body: String, backend: Option<&str>, client: &
         Ok(describe(&shown))
     })?;
     print_sources(&response, client);
+    // The sentences after the first say what the change does not reach.
+    let message = cell(response.field("message")?);
+    message.split(". ").skip(1).for_each(|remark| print_note(&format!("{remark}.")));
     Ok(())
 }
 

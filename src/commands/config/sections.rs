@@ -25,30 +25,52 @@ pub(super) async fn change(
     client: &Client,
 ) -> Result<(), Failure> {
     let has_cache_field = values.iter().any(|(field, _)| field.section() == Section::Cache);
-    let backend = match backend {
-        Some(_) if !has_cache_field => {
-            return Err(Failure::usage("these fields apply to all backends; leave out --backend"));
-        }
-        Some(backend) => backend.to_owned(),
-        None if has_cache_field => default_backend(client).await?,
-        None => String::new(),
+    if backend.is_some() && !has_cache_field {
+        return Err(Failure::usage("these fields apply to all backends; leave out --backend"));
+    }
+    let place = match backend {
+        Some(backend) => Place { backend: backend.to_owned(), covers_backends: false },
+        None if has_cache_field => usual_place(client).await?,
+        None => Place::default(),
     };
-    let document = document(values, client.namespace().unwrap_or(DEFAULT_NAMESPACE), &backend);
+    let document = document(values, client.namespace().unwrap_or(DEFAULT_NAMESPACE), &place);
     let unasked = RevisionArgs { message: None, revision: None, yes: true };
     Change::of_fields(&document).apply(&unasked, &Retrying::new(client.clone())).await
 }
 
-fn document(values: &[(Field, Option<u64>)], namespace: &str, backend: &str) -> Value {
+/// Where the cache fields go in a document.
+#[derive(Default)]
+struct Place {
+    backend: String,
+    /// Whether the covering fields go to the namespace instead.
+    covers_backends: bool,
+}
+
+/// Returns the place for a command that names no backend. During an upgrade, all fields are still the default backend's.
+async fn usual_place(client: &Client) -> Result<Place, Failure> {
+    let covers_backends = !exported(client).await?["namespaces"][DEFAULT_NAMESPACE][Field::MaxItems.name()].is_null();
+    Ok(Place { backend: default_backend(client).await?, covers_backends })
+}
+
+async fn exported(client: &Client) -> Result<Value, Failure> {
+    let export = client.call(Method::GET, &Path::new("/api/config").query("format", Some("json"))).await?;
+    parsed(&text(&export, "document")?)
+}
+
+fn document(values: &[(Field, Option<u64>)], namespace: &str, place: &Place) -> Value {
     let mut document = json!({});
     for (field, value) in values {
         let section = match field.section() {
             Section::Cluster => &mut document["cluster"],
             Section::Namespace => &mut document["namespaces"][namespace],
             Section::Quota => &mut document["namespaces"][namespace]["quota"],
-            Section::Cache => &mut document["namespaces"][namespace]["backends"][backend],
+            Section::Cache if field.covers_backends() && place.covers_backends => {
+                &mut document["namespaces"][namespace]
+            }
+            Section::Cache => &mut document["namespaces"][namespace]["backends"][&place.backend],
         };
         section[field.name()] = match *value {
-            // The unit keeps the router from warning of a forgotten one.
+            // The unit keeps the router from refusing a small size.
             Some(size) if field.is_size() => json!(format!("{size}B")),
             Some(value) => field.plain(value),
             None => Value::Null,
@@ -68,15 +90,14 @@ pub(super) async fn read(section: Section, client: &Client) -> Result<Value, Fai
         }
         return Ok(settings);
     }
-    let export = client.call(Method::GET, &Path::new("/api/config").query("format", Some("json"))).await?;
-    let document = parsed(&text(&export, "document")?)?;
+    let document = exported(client).await?;
     let namespace = &document["namespaces"][client.namespace().unwrap_or(DEFAULT_NAMESPACE)];
     let own = if section == Section::Quota { &namespace["quota"] } else { namespace };
     let entry = |field: Field| {
         let value = match &own[field.name()] {
             Value::Null => Ok(field.built_in()),
             Value::String(text) => field.read(text),
-            other => field.read(&other.to_string()),
+            other => other.as_u64().ok_or_else(|| format!("{} is not a number", field.name())),
         };
         Ok((field.name(), field.plain(value.map_err(Failure::failed)?)))
     };

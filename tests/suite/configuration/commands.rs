@@ -58,17 +58,6 @@ async fn a_file_in_utf_16_is_applied_and_mistakes_name_their_lines() {
 }
 
 #[tokio::test]
-async fn doctor_notes_a_frozen_copy_until_it_is_unset() {
-    let (cluster, shell) = (one_node().await, Shell::new());
-    let api = cluster.api();
-    cluster.patch(ringhold_model::cluster::SettingsPatch { replication_factor: Some(1), ..Default::default() }).await;
-    api.in_namespace("old").post("/api/cache/config", &json!({})).await.ok();
-    assert_says(&shell.run(&api, "doctor", 0).await, &["frozen copy", "old on memory"]);
-    shell.run(&api, "-n old cluster config unset --all", 0).await;
-    assert!(!shell.run(&api, "doctor", 0).await.contains("frozen"));
-}
-
-#[tokio::test]
 async fn dev_applies_its_document_at_each_start_and_keeps_the_items_if_that_fails() {
     let shell = Shell::new();
     let start = |fields: &str| {

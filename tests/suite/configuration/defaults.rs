@@ -1,9 +1,8 @@
-//! The defaults of a new cluster, and the remarks about settings that reach less far than their users may think.
+//! The defaults of a new cluster, and how far its settings reach.
 
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    wait,
 };
 use ringhold_model::{
     FeatureLevel,
@@ -37,21 +36,27 @@ async fn fields_of(api: &Api, backend: Backend) -> Value {
 }
 
 #[tokio::test]
-async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants_except_for_the_limits() {
+async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants() {
     let cluster = founded(FeatureLevel::CURRENT).await;
     let (api, tenant) = (cluster.api(), cluster.api().in_namespace("tenant"));
     tenant.set("key", json!(1)).await;
     for api in [&api, &tenant] {
-        assert_eq!(fields_of(api, Backend::File).await, json!([77, true, "dynamic", 10_000]));
+        assert_eq!(fields_of(api, Backend::File).await, json!([77, true, "dynamic", 5]));
     }
-    for (is_on, status) in [(false, 200), (false, 200), (true, 422)] {
-        let change = json!({"backend": "redis", "compression_enabled": is_on});
-        assert_eq!(api.patch(CONFIG, &change).await.status, status, "only undoing needs no server");
+    for (change, status) in [
+        (json!({"compression_enabled": false}), 200),
+        (json!({"unset": ["compression_enabled"]}), 200),
+        (json!({"max_items": 1}), 422),
+    ] {
+        assert_eq!(
+            api.patch(&format!("{CONFIG}?backend=redis"), &change).await.status,
+            status,
+            "only undoing needs no server"
+        );
     }
-    // The document names backends that the nodes lack, and still applies elsewhere.
     let other = Cluster::start_with(with_files()).await;
     apply(&other.api(), &export(&api).await).await.ok();
-    assert_eq!(fields_of(&other.api(), Backend::File).await, json!([77, true, "dynamic", 10_000]));
+    assert_eq!(fields_of(&other.api(), Backend::File).await, json!([77, true, "dynamic", 5]));
 }
 
 #[tokio::test]
@@ -72,15 +77,14 @@ async fn a_cluster_that_is_formed_at_an_older_level_keeps_the_released_defaults(
 }
 
 #[tokio::test]
-async fn lfu_ages_whenever_the_field_is_omitted_and_none_can_be_chosen() {
+async fn lfu_ages_whenever_the_field_is_unset_and_none_can_be_chosen() {
     let cluster = founded(FeatureLevel::CURRENT).await;
     let api = cluster.api();
-    for way in ["post", "unset", "prune"] {
+    for way in ["unset", "prune"] {
         api.patch(CONFIG, &json!({"lfu_aging": "none"})).await.ok();
         api.post("/api/config/apply", &json!({"document": export(&api).await, "prune": true})).await.ok();
         assert_eq!(config(&api, "default").await["lfu_aging"], "none");
         match way {
-            "post" => drop(api.post(CONFIG, &json!({"strategy": "lfu"})).await.ok()),
             "unset" => drop(Shell::new().run(&api, "config unset lfu_aging", 0).await),
             _ => {
                 let document = super::in_memory("default", "strategy: lfu");
@@ -92,26 +96,44 @@ async fn lfu_ages_whenever_the_field_is_omitted_and_none_can_be_chosen() {
 }
 
 #[tokio::test]
-async fn post_names_the_omitted_fields_that_it_changes_and_no_others() {
-    let cluster = one_node().await;
-    let api = cluster.api();
-    api.patch(CONFIG, &json!({"max_items": 5, "compression_enabled": true})).await.ok();
-    let message = api.post(CONFIG, &json!({"default_ttl": 60})).await.ok()["message"].to_string();
-    assert_says(&message, &["max_items from 5 to 10000", "compression_enabled from true to false"]);
-    assert!(!message.contains("default_ttl") && !message.contains("strategy"), "{message}");
-    let again = api.post(CONFIG, &json!({"default_ttl": 90})).await.ok();
-    assert_eq!(again["message"], "The configuration is in force on every serving node");
-}
-
-#[tokio::test]
-async fn another_backend_is_noted_once_it_evicts_under_its_own_limits() {
-    let cluster = Cluster::start_with(with_files()).await;
+async fn every_way_that_names_no_backend_covers_those_without_a_value_of_their_own() {
+    let (cluster, shell) = (Cluster::start_with(with_files()).await, Shell::new());
     let api = cluster.api();
     let posted = api.post(CONFIG, &json!({"backend": "file", "max_items": 1})).await.ok();
     assert_says(&posted["message"].to_string(), &["The default backend is still memory"]);
-    api.post("/api/cache/set", &json!({"key": "fits", "value": 1, "backend": "file"})).await.ok();
-    let is_noted = async || api.get("/health").await.text.contains("backend file has evicted items");
-    assert!(!is_noted().await);
-    api.post("/api/cache/set", &json!({"key": "evicts", "value": 1, "backend": "file"})).await.ok();
-    wait::until("the note", async || is_noted().await.then_some(())).await;
+    for (ttl, way) in (1..).zip(["patch", "post", "set", "set with a quota", "document"]) {
+        api.post(CONFIG, &json!({"backend": "memory", "default_ttl": 99})).await.ok();
+        let (change, fields) =
+            (json!({"default_ttl": ttl, "max_items": 50 + ttl}), format!("default_ttl={ttl} max_items={}", 50 + ttl));
+        let said = match way {
+            "patch" => api.patch(CONFIG, &change).await.ok().to_string(),
+            "post" => api.post(CONFIG, &change).await.ok().to_string(),
+            "set" => shell.run(&api, &format!("config set {fields}"), 0).await,
+            "set with a quota" => shell.run(&api, &format!("config set {fields} quota.max_items=9"), 0).await,
+            _ => apply(&api, &json!({"namespaces": {"default": change}}).to_string()).await.ok().to_string(),
+        };
+        assert_says(&said, &["These backends keep their own max_items: file"]);
+        for (backend, max_items) in [(Backend::Memory, 50 + ttl), (Backend::File, 1)] {
+            let fields = fields_of(&api, backend).await;
+            assert_eq!((&fields[0], &fields[3]), (&json!(ttl), &json!(max_items)), "{way} on {backend}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_tiny_size_needs_its_unit_and_stays_exportable() {
+    let (cluster, shell) = (one_node().await, Shell::new());
+    let api = cluster.api();
+    for command in
+        ["config set max_memory=512", "config set quota.max_memory=512", "cluster quota shop --max-memory 512"]
+    {
+        assert_says(&shell.run(&api, command, 2).await, &["512MiB", "512B"]);
+    }
+    apply(&api, "namespaces: {default: {max_memory: 512}}").await.refused(422, "validation_error");
+    assert!(super::revisions(&api).await.is_empty());
+    shell.run(&api, "config set max_memory=513B", 0).await;
+    let exported = export(&api).await;
+    shell.run(&api, "config set max_memory=0", 0).await;
+    apply(&api, &exported).await.ok();
+    assert_eq!(config(&api, "default").await["max_memory"], 513);
 }

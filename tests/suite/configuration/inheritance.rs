@@ -4,8 +4,11 @@ use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::FeatureLevel;
 use serde_json::json;
 
-use super::{apply, config, export, in_memory, one_node, revisions};
-use crate::backup::{Shell, assert_says, fill};
+use super::{apply, export, in_memory, one_node, revisions};
+use crate::{
+    backup::{Shell, assert_says, fill},
+    small::with_files,
+};
 
 #[tokio::test]
 async fn a_namespace_holds_more_when_an_inherited_limit_is_lifted_or_its_own_is_unset() {
@@ -31,12 +34,17 @@ async fn a_namespace_holds_more_when_an_inherited_limit_is_lifted_or_its_own_is_
 }
 
 #[tokio::test]
-async fn a_restore_keeps_what_was_inherited_and_what_was_frozen() {
+async fn a_restore_keeps_what_was_inherited_and_what_was_set() {
     let (source, target, shell) = (one_node().await, one_node().await, Shell::new());
     apply(&source.api(), &(in_memory("shop", "default_ttl: 1h") + "  plain: {}")).await.ok();
-    source.api().in_namespace("frozen").post("/api/cache/config", &json!({})).await.ok();
+    source
+        .api()
+        .in_namespace("own")
+        .post("/api/cache/config", &json!({"strategy": "lru", "max_items": 10_000}))
+        .await
+        .ok();
     source.api().patch("/api/cache/config", &json!({"strategy": "lfu"})).await.ok();
-    apply(&target.api(), &(in_memory("frozen", "strategy: lru") + "  plain: {backends: {memory: {default_ttl: 5}}}"))
+    apply(&target.api(), &(in_memory("own", "strategy: lru") + "  plain: {backends: {memory: {default_ttl: 5}}}"))
         .await
         .ok();
     shell.run(&source.api(), "backup all.backup", 0).await;
@@ -48,21 +56,18 @@ async fn a_restore_keeps_what_was_inherited_and_what_was_frozen() {
 }
 
 #[tokio::test]
-async fn before_all_nodes_are_upgraded_the_earlier_changes_and_previews_work() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V3, ..Options::default() }).await;
-    let (api, document) = (cluster.api(), in_memory("new", "max_items: 5"));
-    let shop = api.in_namespace("shop");
-    for (tag, status) in [("\"0\"", 412), (shop.get("/api/cache/config").await.header("etag").unwrap(), 200)] {
-        let request = shop.request(reqwest::Method::PATCH, "/api/cache/config").header("If-Match", tag);
-        assert_eq!(shop.send(request.json(&json!({"default_ttl": 5}))).await.status, status);
+async fn before_all_nodes_are_upgraded_a_change_is_the_default_backends() {
+    let cluster = Cluster::start_with(Options { level: FeatureLevel::V7, ..with_files() }).await;
+    let (api, shell) = (cluster.api(), Shell::new());
+    api.patch("/api/cache/config", &json!({"max_items": 5})).await.ok();
+    api.post("/api/cache/config", &json!({"default_ttl": 5})).await.ok();
+    shell.run(&api, "config set max_memory=5mb quota.max_items=9", 0).await;
+    for (backend, expected) in [("memory", [5, 5, 5 << 20]), ("file", [10_000, 3_600, 100 << 20])] {
+        let config = api.get(&format!("/api/cache/config?backend={backend}")).await.ok()["config"].take();
+        assert_eq!(json!(["max_items", "default_ttl", "max_memory"].map(|name| &config[name])), json!(expected));
     }
-    assert_eq!(config(&api, "shop").await["default_ttl"], 5);
-    assert_eq!(api.get("/api/config").await.ok()["frozen"], json!([{"namespace": "shop", "backend": "memory"}]));
-    assert_eq!(
-        api.post("/api/config/diff", &json!({"document": document})).await.ok()["new_namespaces"],
-        json!(["new"])
-    );
-    apply(&api, &export(&api).await).await.ok();
-    assert_says(&apply(&api, &document).await.refused(409, "conflict")["detail"].to_string(), &["upgrade"]);
-    assert!(revisions(&api).await.is_empty() && cluster.state().namespace_id("new").is_none());
+    assert_eq!(apply(&api, &export(&api).await).await.ok()["changes"], json!([]));
+    let refused = apply(&api, "namespaces: {new: {max_items: 5}}").await;
+    assert_says(&refused.refused(409, "conflict")["detail"].to_string(), &["upgrade"]);
+    assert!(cluster.state().namespace_id("new").is_none());
 }

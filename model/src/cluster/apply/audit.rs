@@ -74,9 +74,13 @@ impl Subject {
         match command {
             Command::PutConfig { namespace, config } => Self::Config(*namespace, config.backend),
             Command::PatchConfig { namespace, backend, .. } => Self::Config(*namespace, *backend),
-            Command::Configure { purpose: Purpose::Patch(namespace, backend), .. } => {
-                Self::Config(*namespace, *backend)
-            }
+            Command::Configure {
+                purpose:
+                    Purpose::Patch(namespace, backend)
+                    | Purpose::Post(namespace, backend)
+                    | Purpose::Setting(namespace, backend),
+                ..
+            } => Self::Config(*namespace, *backend),
             Command::Configure { .. } => Self::Configuration,
             Command::Clear { namespace, backend } => Self::Space(*namespace, *backend),
             Command::RemoveNamespace { namespace }
@@ -134,7 +138,8 @@ pub(super) fn action(command: &Command) -> &'static str {
         Command::PutConfig { .. } => "config.replace",
         Command::PatchConfig { .. } => "config.change",
         Command::Configure { purpose, .. } => match purpose {
-            Purpose::Patch(..) => "config.change",
+            Purpose::Patch(..) | Purpose::Setting(..) => "config.change",
+            Purpose::Post(..) => "config.replace",
             Purpose::Apply => "config.apply",
             Purpose::Rollback(_) => "config.rollback",
         },
@@ -151,6 +156,7 @@ pub(super) fn action(command: &Command) -> &'static str {
         Command::RemoveNode { .. } | Command::RemoveReplaced { .. } => "node.remove",
         Command::SetWeight { .. } => "node.weigh",
         Command::PatchSettings { .. } => "settings.change",
+        Command::RaiseLevel { .. } => "cluster.upgrade",
         Command::CancelMoves => "moves.cancel",
         Command::SetMaintenance { seconds: 0 } => "maintenance.off",
         Command::SetMaintenance { .. } => "maintenance.on",

@@ -3,7 +3,7 @@
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
-        configuration::Section,
+        configuration::{Purpose, Section, backend_edits},
         state::{ClusterState, ConfigRecord},
     },
     config::{Backend, CacheConfig, ConfigPatch, check_config},
@@ -38,6 +38,12 @@ impl ClusterState {
         self.check_namespace(namespace)?;
         check_config(config).map_err(Rejection::BadConfig)?;
         self.check_encryption(namespace, config)?;
+        if self.has_covering_fields() {
+            let values: Vec<_> = Section::Cache.fields().map(|field| (field, Some(field.in_config(config)))).collect();
+            let edits = backend_edits(namespace, config.backend, &values);
+            self.configure(index, &edits, None, Purpose::Post(namespace, config.backend))?;
+            return Ok(Reply::Config(config.clone(), index));
+        }
         let record = ConfigRecord { config: config.clone(), version: index };
         self.store_config(namespace, record)?;
         self.own_fields.remove(&(namespace, config.backend));

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
-        configuration::{Edits, Field, Owner, Section},
+        configuration::{Edits, Field, Owner, Purpose},
         state::{ClusterState, ConfigRecord, SettingsPatch},
     },
     config::{Backend, CompressionMethod, ReadFrom, WriteBehindAck},
@@ -21,10 +21,10 @@ type Values = [(Field, Option<u64>)];
 
 impl ClusterState {
     /// Applies all edits or none. Only the result must be valid, so the order of the edits does not matter.
-    pub(super) fn configure(&mut self, index: u64, edits: &Edits, expected: Option<u64>) -> Outcome {
+    pub(super) fn configure(&mut self, index: u64, edits: &Edits, expected: Option<u64>, purpose: Purpose) -> Outcome {
         edits.iter().try_for_each(|(owner, values)| self.check_edits(*owner, values))?;
         let settings = edits.iter().flat_map(|(owner, values)| values.iter().map(|(field, _)| (*owner, *field)));
-        if expected.is_some_and(|expected| expected != self.fingerprint_of(settings)) {
+        if expected.is_some_and(|expected| !self.has_fingerprint(settings, expected)) {
             return Err(Rejection::Outdated);
         }
         let mut next = self.clone();
@@ -46,6 +46,9 @@ impl ClusterState {
             // Release 0.4.0 erases the tokens here, and all nodes must reach the same state. Running nodes record theirs again.
             next.starts.clear();
         }
+        if self.level >= FeatureLevel::NODE_SETTINGS && !matches!(purpose, Purpose::Setting(..)) {
+            next.note_api_edits(edits, self);
+        }
         *self = next;
         Ok(Reply::Done)
     }
@@ -53,7 +56,11 @@ impl ClusterState {
     fn check_edits(&self, owner: Owner<NamespaceId>, values: &Values) -> Result<(), Rejection> {
         owner.namespace().map_or(Ok(()), |id| self.check_namespace(*id))?;
         let is_valid = |(field, value): &&(Field, Option<u64>)| {
-            owner.fields().any(|own| own == *field) && value.is_none_or(|value| field.range().contains(&value))
+            let is_early =
+                matches!(owner, Owner::Namespace(_)) && field.covers_backends() && !self.has_covering_fields();
+            owner.fields().any(|own| own == *field)
+                && !is_early
+                && value.is_none_or(|value| field.range().contains(&value))
         };
         match values.iter().find(|edit| !is_valid(edit)) {
             Some((field, _)) => Err(Rejection::BadConfig(format!("{}: the value is not valid here", field.name()))),
@@ -82,6 +89,9 @@ impl ClusterState {
 
     fn edit_namespace(&mut self, id: NamespaceId, values: &Values) -> Result<(), Rejection> {
         let mut quota = self.namespaces.get(&id).ok_or(Rejection::UnknownNamespace)?.quota;
+        for &(field, value) in values.iter().filter(|(field, _)| field.covers_backends()) {
+            self.set_covering(id, field, value);
+        }
         let mut reservation = self.reservations.get(&id).copied().unwrap_or_default();
         for (field, number) in [
             (Field::QuotaMemory, &mut quota.max_memory),
@@ -119,13 +129,20 @@ impl ClusterState {
         Ok(())
     }
 
+    /// Sets or unsets a field for all backends of a namespace. [`Self::inherit`] must pass it on afterwards.
+    pub(super) fn set_covering(&mut self, id: NamespaceId, field: Field, value: Option<u64>) {
+        match value.filter(|value| !self.is_default(id) || *value != field.built_in()) {
+            Some(value) => self.mapped_fields.insert((Owner::Namespace(id), field), value),
+            None => self.mapped_fields.remove(&(Owner::Namespace(id), field)),
+        };
+    }
+
     /// Stores the values that are set for a space. [`Self::inherit`] must fill in the others afterwards.
     fn edit_space(&mut self, index: u64, space @ (id, backend): (NamespaceId, Backend), values: &Values) {
         if values.is_empty() {
             return;
         }
-        let is_own = |field: &Field| self.own_value(Owner::Space(id, backend), *field).is_some();
-        let mut own: BTreeSet<_> = Section::Cache.fields().filter(is_own).collect();
+        let mut own: BTreeSet<_> = self.set_fields(id, backend).collect();
         let (mut config, _) = self.config_of(id, backend);
         for &(field, value) in values {
             field.set_in_config(&mut config, value.unwrap_or_else(|| field.built_in()));
@@ -135,27 +152,38 @@ impl ClusterState {
             };
         }
         self.configs.insert(space, ConfigRecord { config, version: index });
-        if self.is_default(id) {
-            return;
-        }
-        if own.is_empty() {
-            self.configs.remove(&space);
-            self.own_fields.remove(&space);
-        } else {
+        if !self.is_default(id) || self.has_covering_fields() {
             self.own_fields.insert(space, own);
         }
     }
 
-    /// Copies the values of the namespace `default` to the fields that other namespaces inherit.
+    /// Updates the fields that spaces inherit. A space that takes everything from the namespace `default` has no entry.
     pub(super) fn inherit(&mut self, index: u64) {
         let default = self.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
-        for (&(id, backend), own) in &self.own_fields {
-            let (mut config, _) = self.config_of(default, backend);
-            let Some(record) = self.configs.get_mut(&(id, backend)) else { continue };
-            own.iter().for_each(|field| field.set_in_config(&mut config, field.in_config(&record.config)));
-            if record.config != config {
-                *record = ConfigRecord { config, version: index };
+        let covering = self.mapped_fields.keys().filter_map(|(owner, _)| owner.namespace());
+        let others: BTreeSet<_> = self.configs.keys().map(|(id, _)| id).chain(covering).copied().collect();
+        for id in [default].into_iter().chain(others.into_iter().filter(|id| *id != default)) {
+            Backend::ALL.iter().for_each(|backend| self.inherit_in(index, (id, *backend)));
+        }
+    }
+
+    fn inherit_in(&mut self, index: u64, space @ (id, backend): (NamespaceId, Backend)) {
+        let own = self.own_fields.get(&space).cloned();
+        if own.is_none() && self.configs.contains_key(&space) {
+            return;
+        }
+        let own = own.unwrap_or_default();
+        let is_covered = Field::covering().any(|field| self.covering_value(id, backend, field).is_some());
+        if own.is_empty() && !is_covered && !self.is_default(id) {
+            self.configs.remove(&space);
+            self.own_fields.remove(&space);
+        } else if is_covered || self.configs.contains_key(&space) {
+            let (mut config, (present, _)) = (self.inherited_config(id, backend), self.config_of(id, backend));
+            own.iter().for_each(|field| field.set_in_config(&mut config, field.in_config(&present)));
+            if config != present || !self.configs.contains_key(&space) {
+                self.configs.insert(space, ConfigRecord { config, version: index });
             }
+            self.own_fields.insert(space, own);
         }
     }
 }

@@ -53,7 +53,7 @@ impl ClusterState {
         })
     }
 
-    /// Names the backends that still encrypt because the cluster was founded that way, although its default backend no longer does.
+    /// Names the backends that still encrypt, although the default backend no longer does.
     fn advice_on_other_backends(&self) -> Option<String> {
         let namespace = self.namespace_id(DEFAULT_NAMESPACE).filter(|_| self.default_lfu_aging.is_some())?;
         let is_on = |backend: Backend| self.config_of(namespace, backend).0.encryption_enabled;
@@ -73,14 +73,21 @@ impl ClusterState {
         if !config.encryption_enabled || is_on(config.backend) {
             return Ok(());
         }
-        let nodes: Vec<_> = self.serving_keys().collect();
-        let mismatch = nodes
-            .iter()
-            .enumerate()
-            .find_map(|(at, one)| nodes[at..].iter().find_map(|other| key_mismatch(*one, *other)));
-        mismatch.map_or(Ok(()), |mismatch| {
+        first_mismatch(&self.serving_keys().collect::<Vec<_>>()).map_or(Ok(()), |mismatch| {
             Err(Rejection::BadConfig(format!("encryption_enabled: cannot be turned on, because {mismatch}; {REMEDY}")))
         })
+    }
+
+    /// Returns why encryption cannot be turned on without refusing a node that is serving or starting, if there is a reason.
+    pub fn encryption_obstacle(&self) -> Option<String> {
+        let has_started = |(id, node): &(&NodeId, &Node)| {
+            node.state != NodeState::Gone && (node.incarnation.is_some() || self.environment.starts.contains_key(id))
+        };
+        let latest = self.nodes.iter().filter(has_started).map(|(&id, node)| {
+            let boot = self.environment.starts.get(&id).map_or(node.boot, |start| start.boot.max(node.boot));
+            (id, self.value_keys.get(&id).filter(|keys| keys.boot >= boot).map_or(&[][..], |keys| &keys.keys))
+        });
+        first_mismatch(&latest.collect::<Vec<_>>())
     }
 
     /// Returns the serving nodes with their encryption keys. It skips a node that has already reported the keys of its
@@ -96,6 +103,10 @@ impl ClusterState {
             }
         })
     }
+}
+
+fn first_mismatch(nodes: &[(NodeId, &[ValueKey])]) -> Option<String> {
+    nodes.iter().enumerate().find_map(|(at, one)| nodes[at..].iter().find_map(|other| key_mismatch(*one, *other)))
 }
 
 /// Returns the reason why one of two nodes cannot decrypt the other's values, if there is one. Passing the same node

@@ -17,12 +17,15 @@ impl ClusterState {
         if !is_same || level <= self.level {
             return Reply::Moved(0);
         }
-        if level >= FeatureLevel::FOUNDING_DEFAULTS && self.is_new() {
+        if level >= FeatureLevel::FOUNDING_DEFAULTS && self.level < FeatureLevel::FOUNDING_DEFAULTS && self.is_new() {
             self.complete_founding(index);
         }
         let gains_safe_plans = self.level < FeatureLevel::ZONE_SAFE_PLANS && level >= FeatureLevel::ZONE_SAFE_PLANS;
         if gains_safe_plans && self.is_plan_less_safe_than_two_replicas() {
             self.nodes_changed_at = index;
+        }
+        if level >= FeatureLevel::COVERING_FIELDS && !self.has_covering_fields() {
+            self.raise_to_covering_fields(index);
         }
         self.level = level;
         Reply::Moved(1)

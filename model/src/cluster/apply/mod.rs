@@ -15,7 +15,9 @@ mod access;
 mod audit;
 mod configs;
 mod configure;
+mod covering;
 mod encryption;
+mod environment;
 mod form;
 mod founding;
 mod level;
@@ -125,7 +127,10 @@ impl ClusterState {
             Command::SetNotifications { namespace, flags } => self.set_notifications(*namespace, *flags),
             Command::Audited { caller, command } => self.audited(index, caller, None, command.get()),
             Command::Guarded { caller, guard, command } => self.audited(index, caller, Some(guard), command.get()),
-            Command::Configure { edits, expected, .. } => self.configure(index, edits, *expected),
+            Command::Configure { edits, expected, purpose, .. } => self.configure(index, edits, *expected, *purpose),
+            Command::NoteSettings { node, birth, start, at_ms } => {
+                self.note_settings(index, (*node, *birth), start, *at_ms)
+            }
             Command::NoteStart { node, birth, starts } => self.note_start(*node, *birth, starts),
             Command::SetMaintenance { seconds } => Ok(self.set_maintenance(index, *seconds)),
             Command::CountMaintenance { since, seconds } => Ok(self.count_maintenance(index, *since, *seconds)),

@@ -39,6 +39,7 @@ impl ClusterState {
                 self.nearest_reads.remove(&id);
                 self.memory_acks.remove(&id);
                 self.dictionary_namespaces.remove(&id);
+                self.mapped_fields.retain(|(owner, _), _| owner.namespace() != Some(&id));
                 self.own_fields.retain(|(namespace, _), _| *namespace != id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)

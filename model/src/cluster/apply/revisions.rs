@@ -61,6 +61,9 @@ impl ClusterState {
             | Command::SetQuotaAndReservation { namespace, .. }
             | Command::SetNotifications { namespace, .. } => vec![*namespace],
             Command::PatchSettings { .. } => Vec::new(),
+            Command::RaiseLevel { level, .. } if *level >= FeatureLevel::COVERING_FIELDS && !self.is_new() => {
+                self.namespaces.keys().copied().collect()
+            }
             _ => return None,
         };
         Some(self.configuration_of(namespaces.into_iter()))

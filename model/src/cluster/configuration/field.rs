@@ -147,6 +147,16 @@ impl Field {
         matches!(self, Self::MovesPaused)
     }
 
+    /// Returns whether a namespace can set this cache field for all its backends.
+    pub const fn covers_backends(self) -> bool {
+        matches!(self, Self::MaxMemory | Self::MaxItems | Self::DefaultTtl | Self::Compression | Self::Encryption)
+    }
+
+    /// Returns the fields that [cover backends](Self::covers_backends).
+    pub fn covering() -> impl Iterator<Item = Self> + Clone {
+        Section::Cache.fields().filter(|field| field.covers_backends())
+    }
+
     /// Returns whether a new cluster gives the field's founding value to all backends, configured or not.
     #[doc(hidden)]
     pub const fn is_founded_for_all_backends(self) -> bool {

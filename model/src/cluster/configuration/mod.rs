@@ -1,12 +1,13 @@
 //! A uniform view of everything that an operator configures: a map from settings to numbers.
 //!
-//! A setting is either set or unset. An unset cache field of a namespace is inherited from the namespace `default`.
-//! Every other unset setting has its built-in default, and setting it to that default is the same as unsetting it.
+//! A setting is either set or unset. Most unset cache fields are inherited. Every other unset setting has its built-in
+//! default, and setting it to that default is the same as unsetting it.
 //!
-//! Reading order: `field` → this file → `history`. The commands are applied in `apply/configure.rs`.
+//! Reading order: `field` → this file → `inheritance` → `history`. The commands are applied in `apply/configure.rs`.
 
 mod field;
 mod history;
+mod inheritance;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -84,6 +85,10 @@ pub enum Purpose {
     Apply,
     /// The revision with this number is applied again.
     Rollback(u64),
+    /// Like `Patch`, for a `POST`.
+    Post(NamespaceId, Backend),
+    /// Like `Patch`, for a setting that was changed at a node.
+    Setting(NamespaceId, Backend),
 }
 
 impl<N> Owner<N> {
@@ -102,7 +107,8 @@ impl<N> Owner<N> {
             Self::Namespace(_) => &[Section::Namespace, Section::Quota],
             Self::Space(..) => &[Section::Cache],
         };
-        sections.iter().flat_map(|section| section.fields())
+        let is_namespace = matches!(self, Self::Namespace(_));
+        sections.iter().flat_map(|section| section.fields()).chain(Field::covering().filter(move |_| is_namespace))
     }
 
     fn map<M>(&self, convert: impl FnOnce(&N) -> M) -> Owner<M> {
@@ -115,9 +121,18 @@ impl<N> Owner<N> {
 }
 
 impl Setting {
-    /// Returns whether the setting is inherited from the namespace `default` while it is unset.
+    /// Returns whether the setting is inherited while it is unset.
     pub fn inherits(&self) -> bool {
-        matches!(&self.owner, Owner::Space(name, _) if name != DEFAULT_NAMESPACE)
+        match &self.owner {
+            Owner::Cluster => false,
+            Owner::Namespace(name) => self.field.covers_backends() && name != DEFAULT_NAMESPACE,
+            Owner::Space(name, _) => self.field.covers_backends() || name != DEFAULT_NAMESPACE,
+        }
+    }
+
+    /// Returns whether giving the setting this value differs from unsetting it.
+    fn is_set_by(&self, value: u64) -> bool {
+        self.inherits() || value != self.field.built_in()
     }
 
     /// Returns the value that takes effect if the setting is given `value`, or `None` if that is inherited.
@@ -145,7 +160,7 @@ pub fn differences(current: &Configuration, desired: &Desired, prune: bool) -> V
     let pruned = current.keys().filter(|setting| prune && !setting.field.is_temporary());
     let settings: BTreeSet<_> = pruned.chain(desired.keys()).collect();
     let difference = |setting: &Setting| {
-        let is_set = |value: &u64| setting.inherits() || *value != setting.field.built_in();
+        let is_set = |value: &u64| setting.is_set_by(*value);
         let (before, after) = (current.get(setting).copied(), desired.get(setting).copied().flatten().filter(is_set));
         (before != after).then(|| Difference { setting: setting.clone(), before, after })
     };
@@ -162,15 +177,27 @@ impl Command {
     /// Returns the command that sets or unsets some fields of a namespace on one backend, of that namespace as a whole, or
     /// of the cluster.
     pub fn patch(namespace: NamespaceId, backend: Backend, values: &[(Field, Option<u64>)]) -> Self {
-        let edits_of = |owner: Owner<NamespaceId>| {
-            let own: Vec<_> =
-                values.iter().copied().filter(|(field, _)| owner.fields().any(|own| own == *field)).collect();
-            (!own.is_empty()).then_some((owner, own))
-        };
-        let owners = [Owner::Cluster, Owner::Namespace(namespace), Owner::Space(namespace, backend)];
-        let edits = owners.into_iter().filter_map(edits_of).collect();
+        let edits = backend_edits(namespace, backend, values);
         Self::Configure { edits, expected: None, purpose: Purpose::Patch(namespace, backend), message: String::new() }
     }
+}
+
+/// Returns the edits that give each value to its owner, and the cache fields to one backend.
+pub fn backend_edits(namespace: NamespaceId, backend: Backend, values: &[(Field, Option<u64>)]) -> Edits {
+    group(values.iter().map(|&(field, value)| {
+        let owner = match field.section() {
+            Section::Cluster => Owner::Cluster,
+            Section::Namespace | Section::Quota => Owner::Namespace(namespace),
+            Section::Cache => Owner::Space(namespace, backend),
+        };
+        (owner, field, value)
+    }))
+}
+
+fn group(edits: impl Iterator<Item = (Owner<NamespaceId>, Field, Option<u64>)>) -> Edits {
+    let mut owners = BTreeMap::<_, Vec<_>>::new();
+    edits.for_each(|(owner, field, value)| owners.entry(owner).or_default().push((field, value)));
+    owners.into_iter().collect()
 }
 
 impl Guard {
@@ -190,7 +217,7 @@ impl Guard {
     }
 
     pub(super) fn holds(&self, state: &ClusterState) -> bool {
-        state.fingerprint_of(self.settings.iter().copied()) == self.fingerprint
+        state.has_fingerprint(self.settings.iter().copied(), self.fingerprint)
     }
 }
 
@@ -211,6 +238,17 @@ impl ClusterState {
             }
         }
         configuration
+    }
+
+    /// Like [`backend_edits`], for a request that names no backend. The covering fields are set for the whole namespace,
+    /// and `backend`, which gets the other cache fields, gives up its own values of them.
+    pub fn covering_edits(&self, namespace: NamespaceId, backend: Backend, values: &[(Field, Option<u64>)]) -> Edits {
+        let is_covering = |field: Field| field.covers_backends() && self.has_covering_fields();
+        let own: Vec<_> = values.iter().map(|&(field, value)| (field, value.filter(|_| !is_covering(field)))).collect();
+        let own = backend_edits(namespace, backend, &own).into_iter();
+        let own = own.flat_map(|(owner, values)| values.into_iter().map(move |(field, value)| (owner, field, value)));
+        let covering = values.iter().filter(|(field, _)| is_covering(*field));
+        group(own.chain(covering.map(|&(field, value)| (Owner::Namespace(namespace), field, value))))
     }
 
     /// Returns the value that a request gives to a field which it omits or unsets, unless the field is inherited. The
@@ -253,12 +291,13 @@ impl ClusterState {
     pub fn own_value(&self, owner: Owner<NamespaceId>, field: Field) -> Option<u64> {
         let value = match owner {
             _ if field.is_mapped() => *self.mapped_fields.get(&(owner, field))?,
+            Owner::Namespace(_) if field.covers_backends() => return self.mapped_fields.get(&(owner, field)).copied(),
             Owner::Cluster if field == Field::DefaultBackend => self.default_backend? as u64,
             Owner::Cluster => field.in_settings(&self.settings),
             Owner::Namespace(id) => self.namespace_value(id, field)?,
             Owner::Space(id, backend) => {
                 let value = field.in_config(&self.configs.get(&(id, backend))?.config);
-                if !self.is_default(id) {
+                if !self.is_default(id) || (field.covers_backends() && self.has_covering_fields()) {
                     return self.own_fields.get(&(id, backend)).is_none_or(|own| own.contains(&field)).then_some(value);
                 }
                 value
@@ -286,14 +325,6 @@ impl ClusterState {
         }
     }
 
-    /// Returns whether a namespace holds a frozen copy of a backend's configuration: one that was stored as a whole, so
-    /// that it inherits no field.
-    pub fn is_frozen(&self, id: NamespaceId, backend: Backend) -> bool {
-        self.configs.contains_key(&(id, backend))
-            && !self.own_fields.contains_key(&(id, backend))
-            && !self.is_default(id)
-    }
-
     /// Converts sorted differences to the edits of a command. A namespace that does not exist gets an id that the state
     /// machine rejects.
     pub fn edits(&self, differences: &[Difference]) -> Edits {
@@ -305,8 +336,25 @@ impl ClusterState {
         differences.chunk_by(|one, next| one.setting.owner == next.setting.owner).map(edits_of).collect()
     }
 
-    pub(super) fn fingerprint_of(&self, settings: impl Iterator<Item = (Owner<NamespaceId>, Field)>) -> u64 {
+    fn fingerprint_of(&self, settings: impl Iterator<Item = (Owner<NamespaceId>, Field)>) -> u64 {
         fingerprint(settings.map(|(owner, field)| self.own_value(owner, field)))
+    }
+
+    /// Returns whether these settings have the values that a router has hashed. One at feature level 7 knows no values for
+    /// all backends, and takes those that the backends of `default` inherit for their own.
+    pub(super) fn has_fingerprint(
+        &self,
+        settings: impl Iterator<Item = (Owner<NamespaceId>, Field)> + Clone,
+        expected: u64,
+    ) -> bool {
+        let at_level_7 = |(owner, field): (Owner<NamespaceId>, Field)| match owner {
+            Owner::Namespace(_) if field.covers_backends() => None,
+            Owner::Space(id, backend) if self.is_default(id) => {
+                Some(field.in_config(&self.config_of(id, backend).0)).filter(|value| *value != field.built_in())
+            }
+            _ => self.own_value(owner, field),
+        };
+        self.fingerprint_of(settings.clone()) == expected || fingerprint(settings.map(at_level_7)) == expected
     }
 
     pub(super) fn is_default(&self, id: NamespaceId) -> bool {

@@ -83,22 +83,22 @@ fn a_namespace_follows_the_fields_that_it_has_not_set() {
     assert_eq!(shop(&state).1, [9, 3_600], "an older router's change is inherited");
     run(&mut state, patch_config(id, 10)).unwrap();
     run(&mut state, Command::PutConfig { namespace: default, config: CacheConfig::default() }).unwrap();
-    assert_eq!((shop(&state).1, state.is_frozen(id, Backend::Memory)), ([10, 3_600], false));
+    assert_eq!(shop(&state).1, [10, 3_600]);
     apply(&mut state, &in_memory("shop", "default_ttl: null, max_items: null")).unwrap();
     assert!(!state.configs.contains_key(&(id, Backend::Memory)));
 }
 
 #[test]
-fn the_earlier_commands_still_freeze_a_copy_which_unset_thaws() {
+fn the_earlier_commands_set_every_field_and_unset_undoes_that() {
     let mut state = cluster();
     let (id, _) = shop(&state);
     run(&mut state, patch_config(id, 5)).unwrap();
     apply(&mut state, &in_memory("default", "default_ttl: 8")).unwrap();
-    assert_eq!((shop(&state).1, state.is_frozen(id, Backend::Memory)), ([5, 3_600], true));
+    assert_eq!(shop(&state).1, [5, 3_600]);
     apply(&mut state, &in_memory("shop", "default_ttl: null")).unwrap();
-    assert_eq!((shop(&state).1, state.is_frozen(id, Backend::Memory)), ([5, 8], false));
+    assert_eq!(shop(&state).1, [5, 8]);
     run(&mut state, Command::PutConfig { namespace: id, config: CacheConfig::default() }).unwrap();
-    assert_eq!((shop(&state).1, state.is_frozen(id, Backend::Memory)), ([10_000, 3_600], true));
+    assert_eq!(shop(&state).1, [10_000, 3_600]);
 }
 
 #[test]

@@ -20,7 +20,7 @@ use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
 /// The newest format version that this build writes.
-pub const FORMAT_VERSION: u8 = 7;
+pub const FORMAT_VERSION: u8 = 8;
 
 /// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -64,8 +64,11 @@ impl ClusterState {
             }
             _ if level < FeatureLevel::STATE_FORMAT_4 => prefixes::encode(self, prefixes::V3),
             // An older version is kept while it holds the whole state, so that earlier releases can still read backups.
-            _ if level >= FeatureLevel::STATE_FORMAT_7 && !prefixes::fits_version_6(self) => {
+            _ if level >= FeatureLevel::STATE_FORMAT_8 && !prefixes::fits_version_7(self) => {
                 postcard::to_extend(self, vec![FORMAT_VERSION])
+            }
+            _ if level >= FeatureLevel::STATE_FORMAT_7 && !prefixes::fits_version_6(self) => {
+                prefixes::encode(self, prefixes::V7)
             }
             _ if level >= FeatureLevel::STATE_FORMAT_6 && !prefixes::fits_version_5(self) => {
                 prefixes::encode(self, prefixes::V6)
@@ -83,7 +86,7 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => decode_exact(body),
-            Some((&version @ (prefixes::V3..=prefixes::V6), body)) => {
+            Some((&version @ (prefixes::V3..=prefixes::V7), body)) => {
                 decode_exact(&prefixes::upgrade(body, version).map_err(FormatFault::Damaged)?)
             }
             Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),

@@ -1,9 +1,9 @@
-//! Format versions 3 to 6: the current state without its last fields.
+//! Format versions 3 to 7: the current state without its last fields.
 //!
 //! Postcard writes a struct as its fields in order, so each of these versions is a prefix of the next. The golden tests
 //! fail if that stops being true.
 
-use crate::cluster::state::ClusterState;
+use crate::cluster::{environment::Environment, state::ClusterState};
 
 /// The version for feature levels 1 and 2, which ends before `reservations`.
 pub(super) const V3: u8 = 3;
@@ -13,6 +13,13 @@ pub(super) const V4: u8 = 4;
 pub(super) const V5: u8 = 5;
 /// The version for feature levels 5 and 6, which ends before `unused_backends`.
 pub(super) const V6: u8 = 6;
+/// The version for feature level 7, which ends before `environment`.
+pub(super) const V7: u8 = 7;
+
+/// Returns whether the fields that version 8 adds are empty.
+pub(super) fn fits_version_7(state: &ClusterState) -> bool {
+    state.environment == Environment::default()
+}
 
 /// Returns whether the fields that version 7 adds are empty.
 pub(super) fn fits_version_6(state: &ClusterState) -> bool {
@@ -46,16 +53,19 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 
 /// Returns the encoded length of the fields that a version omits.
 fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
-    let mut newer = postcard::to_extend(
-        &(
-            &state.unused_backends,
-            &state.default_lfu_aging,
-            &state.mapped_fields,
-            &state.removed_automatically,
-            &state.standbys,
-        ),
-        Vec::new(),
-    )?;
+    let mut newer = postcard::to_extend(&state.environment, Vec::new())?;
+    if version <= V6 {
+        newer = postcard::to_extend(
+            &(
+                &state.unused_backends,
+                &state.default_lfu_aging,
+                &state.mapped_fields,
+                &state.removed_automatically,
+                &state.standbys,
+            ),
+            newer,
+        )?;
+    }
     if version <= V5 {
         newer = postcard::to_extend(
             &(&state.starts, &state.maintenance, &state.recent_loss, &state.memory_acks, &state.dictionary_namespaces),
@@ -72,7 +82,7 @@ fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
 }
 
 /// Converts an encoded state of one of these versions, without its version byte, to the current encoding. The missing
-/// fields are all collections or options, and an empty one is encoded as one zero byte.
+/// fields are all made of collections, options and switches, and an empty one is encoded as one zero byte.
 pub(super) fn upgrade(body: &[u8], version: u8) -> postcard::Result<Vec<u8>> {
     Ok([body, &vec![0; omitted_len(&ClusterState::default(), version)?]].concat())
 }

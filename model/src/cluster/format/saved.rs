@@ -18,7 +18,8 @@ impl ClusterState {
         let changed = values.filter(|(field, value)| {
             *value != self.default_of(*field) || self.saved_value(*field) == Some(field.built_in())
         });
-        state.mapped_fields = changed.map(|(field, value)| ((Owner::Cluster, field), value)).collect();
+        state.mapped_fields.retain(|(owner, _), _| *owner != Owner::Cluster);
+        state.mapped_fields.extend(changed.map(|(field, value)| ((Owner::Cluster, field), value)));
         let mut bytes = state.to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(bytes)

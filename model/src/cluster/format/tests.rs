@@ -348,6 +348,22 @@ fn the_seventh_format_reaches_neither_backups_nor_older_programs() {
 }
 
 #[test]
+fn the_eighth_format_reaches_neither_backups_nor_older_programs() {
+    let mut state = ClusterState { level: FeatureLevel::V8, memory_acks: [NamespaceId(6)].into(), ..sample() };
+    state.unused_backends.insert(Backend::Redis);
+    let (seventh, backup) = (hex(&state.to_bytes().unwrap()), state.to_saved().unwrap());
+    let start = crate::cluster::StartSettings { boot: 2, values: [(crate::cluster::Field::MaxItems, 3)].into() };
+    state.environment.starts.insert(NodeId(5), start);
+    state.environment.set_through_api.insert(crate::cluster::Field::DefaultTtl);
+    state.environment.awaits_encryption = true;
+    assert_eq!((hex(&state.to_bytes_for(FeatureLevel::V7).unwrap()), &seventh[..2]), (seventh.clone(), "07"));
+    assert_eq!(state.to_saved().unwrap(), backup);
+    let golden = format!("08{}010502011103011201", &seventh[2..]);
+    assert_eq!(hex(&state.to_bytes().unwrap()), golden);
+    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
+}
+
+#[test]
 fn memory_acks_reach_backups_but_not_older_routers() {
     let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
     let before = state.to_bytes_for(FeatureLevel::V4);

@@ -266,3 +266,13 @@ impl FeatureLevel {
     /// release.
     pub const WARM_UP_NOTICES: Self = Self::V7;
 }
+
+/// The features of release 0.7.0.
+impl FeatureLevel {
+    /// A namespace can set its limits, default TTL, compression and encryption for all its backends.
+    pub const COVERING_FIELDS: Self = Self::V8;
+    /// Nodes report their cache settings, and a changed one takes effect.
+    pub const NODE_SETTINGS: Self = Self::V8;
+    /// The cluster state has format version 8, if version 7 cannot hold it.
+    pub const STATE_FORMAT_8: Self = Self::V8;
+}

@@ -78,10 +78,9 @@ async fn sweep_when_due(tiering: &Tiering, deleted: &Notify) {
 
 /// Returns the pause between two routine sweeps.
 fn interval(state: &ClusterState) -> Duration {
-    // A cluster that tracks unused backends was formed with a configuration for each backend. The built-in interval of
-    // those must not override a longer one of the default backend.
+    // The built-in interval of the other backends must not override a longer one of the default backend.
     let is_chosen = |&(id, backend): &(_, _)| {
-        state.unused_backends.is_empty()
+        (state.unused_backends.is_empty() && !state.has_covering_fields())
             || backend == state.default_backend.unwrap_or(Backend::Memory)
             || state.own_value(Owner::Space(id, backend), Field::CleanupInterval).is_some()
     };

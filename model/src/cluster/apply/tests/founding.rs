@@ -11,7 +11,7 @@ use crate::{
 
 const DEFAULT: NamespaceId = NamespaceId(1);
 
-fn formed(founding: CacheConfig) -> World {
+pub(super) fn formed(founding: CacheConfig) -> World {
     let (mut world, mut command) = (World { state: ClusterState::default() }, form(1));
     if let Command::Form { config, default_backend, .. } = &mut command {
         (*default_backend, *config) = (founding.backend, founding);
@@ -20,7 +20,7 @@ fn formed(founding: CacheConfig) -> World {
     world
 }
 
-fn raise(world: &mut World, level: FeatureLevel) {
+pub(super) fn raise(world: &mut World, level: FeatureLevel) {
     let nodes = world.state.nodes.iter().filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
     world.apply(Command::RaiseLevel { level, nodes }).unwrap();
     assert_eq!(world.state.level, level);

@@ -3,7 +3,9 @@
 mod access;
 mod audit;
 mod configs;
+mod covering;
 mod encryption;
+mod environment;
 mod founding;
 mod loss;
 mod members;

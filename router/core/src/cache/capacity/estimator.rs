@@ -127,18 +127,12 @@ pub(super) fn limits(
         let (config, _) = state.config_of(id, backend);
         [config.max_items, config.max_memory]
     };
-    let has_own = has_own_config(state, namespace, backend);
+    let has_own = state.has_own_limits(namespace, backend);
     let default = state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
     let node = Estimator::shares_node_limits(backend, has_own).then(|| (LimitScope::Node, configured(default)));
     let own = has_own.then(|| (LimitScope::Namespace, configured(namespace)));
     let quota = state.namespaces.get(&namespace).map(|record| record.quota).unwrap_or_default();
     node.into_iter().chain(own).chain([(LimitScope::Quota, [quota.max_items, quota.max_memory])])
-}
-
-/// Returns whether a namespace other than `default` has its own configuration for this backend.
-pub(super) fn has_own_config(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> bool {
-    state.configs.contains_key(&(namespace, backend))
-        && state.namespaces.get(&namespace).is_some_and(|record| record.name != DEFAULT_NAMESPACE)
 }
 
 /// Returns the part of a node's `max_items` or `max_memory` that can be filled without an eviction.

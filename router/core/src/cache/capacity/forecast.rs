@@ -203,8 +203,7 @@ impl Capacity {
             let spaces = spaces.iter().filter(|space| space.backend == backend && is_counted(space.namespace));
             sum(spaces, |space| [space.items + space.copy_items, space.bytes + space.copy_bytes])
         };
-        let is_shared =
-            |id| Estimator::shares_node_limits(backend, estimator::has_own_config(&view.state, id, backend));
+        let is_shared = |id| Estimator::shares_node_limits(backend, view.state.has_own_limits(id, backend));
         let (part, whole) = (u128::from(primary_ranges), view.ranges().max(1) as u128);
         for (scope, settings) in estimator::limits(&view.state, namespace, backend) {
             let used = match scope {

@@ -3,7 +3,7 @@
 
 use ringhold_model::{
     NamespaceId, NodeId,
-    cluster::{Field, Owner},
+    cluster::Field,
     config::Backend,
     key::DEFAULT_NAMESPACE,
     stats::Room,
@@ -31,9 +31,7 @@ impl Cache {
         };
         let mut warnings = Vec::new();
         warnings.extend(first(&|stats| Some(whole(stats))).map(|(node, room)| format!("node {node} is {room}")));
-        let has_own = |id: &NamespaceId| {
-            *id != default && view.state.own_value(Owner::Space(*id, Backend::Memory), Field::MaxItems).is_some()
-        };
+        let has_own = |id: &NamespaceId| *id != default && view.state.sets(*id, Backend::Memory, Field::MaxItems);
         if let Some(id) = namespace.filter(has_own) {
             let own = |stats: &NodeStats| {
                 stats.spaces.iter().find(|space| (space.namespace, space.backend) == (id, Backend::Memory)).map(room_of)

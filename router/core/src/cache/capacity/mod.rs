@@ -5,9 +5,8 @@
 //! applies the same rules to individual keys and the nodes' current usage, for imports and large transactions.
 //!
 //! `evictions` counts the evictions during a bulk write. `item_limit_warnings` and `reservation_warnings` detect limits
-//! that cause unexpected evictions, and `backend_findings` compares the backends' configurations.
+//! that cause unexpected evictions.
 
-mod backend_findings;
 mod estimator;
 mod evictions;
 mod forecast;

@@ -52,7 +52,8 @@ impl Resource {
             Self::Config(namespace, backend) => {
                 let default = state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
                 let [own, inherited] = [namespace, default].map(|id| Owner::Space(id, backend));
-                Guard::new(state, &[own, inherited, Owner::Namespace(namespace), Owner::Cluster], is_in_config)
+                let covering = [namespace, default].map(Owner::Namespace);
+                Guard::new(state, &[own, inherited, covering[0], covering[1], Owner::Cluster], is_in_config)
             }
             Self::Quota(namespace) => {
                 Guard::new(state, &[Owner::Namespace(namespace)], |field| field.section() == Section::Quota)

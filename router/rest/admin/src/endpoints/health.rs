@@ -209,9 +209,6 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
         true => news::named_drop_notes(&findings, &api.shared.view.load().state),
         false => drop_note.into_iter().collect(),
     };
-    let (backend_warnings, backend_notes) = api.cache.backend_findings(&nodes);
-    warnings.extend(backend_warnings);
-    notes.extend(backend_notes);
     notes.extend(
         api.shared.view.replaced_nodes().iter().map(|node| format!("node {node} is down, and has been replaced")),
     );

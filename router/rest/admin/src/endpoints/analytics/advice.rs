@@ -8,7 +8,7 @@ use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
     FeatureLevel,
-    cluster::{ClusterState, Field, Owner},
+    cluster::{ClusterState, Field},
     config::{Backend, CacheConfig, Strategy},
     key::DEFAULT_NAMESPACE,
     wire::{DiagnosisRequest, MissCounts, ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply},
@@ -120,7 +120,7 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
     nodes.iter().for_each(|node| counts.add(&node.counts));
     let has_own = |id| {
         let advised = [Field::Strategy, Field::MaxMemory, Field::MaxItems];
-        advised.into_iter().any(|field| state.own_value(Owner::Space(id, Backend::Memory), field).is_some())
+        advised.into_iter().any(|field| state.sets(id, Backend::Memory, field))
     };
     let configured = state.namespaces.iter().filter(|(id, _)| **id != default && has_own(**id));
     Situation {

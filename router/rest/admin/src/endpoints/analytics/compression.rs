@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::Method;
 use ringhold_model::{
     FeatureLevel,
-    cluster::{Field, Owner},
+    cluster::Field,
     config::{Backend, CacheConfig, CompressionMethod},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
     wire::{CompressionReply, CompressionRequest},
@@ -183,7 +183,7 @@ async fn compression(
     let situation = Situation {
         namespace: namespace_name(headers)?,
         config: view.state.config_of(id, Backend::Memory).0,
-        has_own_item_limit: view.state.own_value(Owner::Space(id, Backend::Memory), Field::MaxItems).is_some(),
+        has_own_item_limit: view.state.sets(id, Backend::Memory, Field::MaxItems),
         method: view.state.compression_method(id),
         is_default_backend: view.default_backend() == Backend::Memory,
         is_upgraded,

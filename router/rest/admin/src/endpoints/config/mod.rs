@@ -8,12 +8,12 @@ use std::{borrow::Cow, sync::Arc};
 use http::{HeaderMap, Method};
 use ringhold_model::{
     FeatureLevel, NamespaceId,
-    cluster::{ClusterState, Command, Field as Setting, Owner, Section},
+    cluster::{ClusterState, Command, Field as Setting, Owner, Purpose, Section, backend_edits},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, CompressionMethod, ConfigPatch, DEFAULT_TTL_MAX_SECONDS,
         LfuAging, ReadFrom, Strategy, WriteBehindAck,
     },
-    key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
+    key::NO_NAMESPACE,
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, namespace_name},
@@ -28,9 +28,10 @@ use ringhold_rest_core::{
 use ringhold_router_core::cache::{ADMIN, Permission, Reach, Scope};
 use ringhold_rpc::Deadline;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use utoipa::{PartialSchema, ToSchema};
 
+pub(super) use self::remarks::kept_values;
 use self::response::{ConfigBody, ConfigChangeResponse, ConfigResponse, Source, Sources, lfu_aging};
 use super::conditions::{Resource, is_in_config};
 
@@ -55,13 +56,13 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
                 Tagged(Success(response::config(&config, Backend::Memory, 17)), 17),
                 &[422, 500, 503, 504],
             ),
-        EndpointBuilder::new(Method::POST, path, ADMIN, replace)
+        EndpointBuilder::new(Method::POST, path, ADMIN, post)
             .about(
                 "setConfig",
                 tag,
-                "Replace the configuration",
-                "Replaces the configuration of the backend that the body names (`memory` if it names none). Omitted \
-                 fields take their default values, and the namespace then inherits none of them.",
+                "Set the configuration",
+                "Sets the given fields and keeps the others. With `backend`, they become that backend's own. Without it, the \
+                 limits, the default TTL, compression and encryption cover all backends, and the others are those of `memory`.",
             )
             .if_match()
             .in_namespace()
@@ -73,7 +74,9 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
                 "patchConfig",
                 tag,
                 "Change fields of the configuration",
-                "The namespace keeps inheriting the fields that it has not set.",
+                "Sets or unsets the given fields and keeps the others. With `backend`, they become that backend's own. Without it, \
+                 the limits, the default TTL, compression and encryption cover all backends, and the others are those of the \
+                 default backend.",
             )
             .if_match()
             .in_namespace()
@@ -121,7 +124,7 @@ struct Change(Fields);
 
 impl PartialSchema for Whole {
     fn schema() -> AnySchema {
-        schema::object("A complete configuration. Omitted fields take their default values.", fields(true)).into()
+        schema::object("The fields to set. Omitted fields stay as they are.", fields()).into()
     }
 }
 
@@ -140,11 +143,8 @@ impl PartialSchema for Change {
         let names = schema::word("The name of a field.", changeable().map(Setting::name));
         let about = "The fields that return to their inherited values, or to their built-in defaults if they are not inherited.";
         let unset = optional("unset", schema::list(about, names).min_items(Some(1)));
-        schema::object(
-            "The fields to change.",
-            fields(false).into_iter().chain([default_backend, read_from, ack, unset]),
-        )
-        .into()
+        schema::object("The fields to change.", fields().into_iter().chain([default_backend, read_from, ack, unset]))
+            .into()
     }
 }
 
@@ -155,13 +155,9 @@ impl ToSchema for Change {
 }
 
 /// Returns the schemas of the fields that both `POST` and `PATCH` accept. None of them may be null.
-fn fields(has_defaults: bool) -> [Field; 10] {
-    let base = CacheConfig::default();
-    let default = |value: Value| has_defaults.then_some(value);
-    let number = |description: &str, min: u64, max: u64, value: u64| {
-        schema::count(description).minimum(Some(min)).maximum(Some(max)).default(default(json!(value)))
-    };
-    let switch = |description: &str| schema::boolean(description).default(default(json!(false)));
+fn fields() -> [Field; 10] {
+    let number =
+        |description: &str, min: u64, max: u64| schema::count(description).minimum(Some(min)).maximum(Some(max));
     let strategy = schema::word("The strategy of items that are stored without one.", schema::strategies());
     let max_ttl = DEFAULT_TTL_MAX_SECONDS;
     let (ttl, cleanup) = (
@@ -171,31 +167,21 @@ fn fields(has_defaults: bool) -> [Field; 10] {
     let compression = "Whether values are compressed, if that makes them smaller. See `compression_method`.";
     let encryption = "Whether values are encrypted. This is refused unless every node has the encryption keys.";
     [
-        optional("backend", schema::backend_word().default(default(json!(base.backend.as_str())))),
-        optional("strategy", strategy.default(default(json!(base.strategy.as_str())))),
+        optional("backend", schema::backend_word()),
+        optional("strategy", strategy),
         optional(
             "max_memory",
-            number(
-                "The memory limit of each node in bytes, including replicas; 0 means no limit.",
-                0,
-                LIMIT_MAX,
-                base.max_memory,
-            ),
+            number("The memory limit of each node in bytes, including replicas; 0 means no limit.", 0, LIMIT_MAX),
         ),
         optional(
             "max_items",
-            number(
-                "The maximum number of items on each node, including replicas; 0 means no limit.",
-                0,
-                LIMIT_MAX,
-                base.max_items,
-            ),
+            number("The maximum number of items on each node, including replicas; 0 means no limit.", 0, LIMIT_MAX),
         ),
-        optional("default_ttl", number(ttl, 0, max_ttl, base.default_ttl)),
-        optional("cleanup_interval", number(cleanup, 1, CLEANUP_INTERVAL_MAX_SECONDS, base.cleanup_interval)),
-        optional("compression_enabled", switch(compression)),
+        optional("default_ttl", number(ttl, 0, max_ttl)),
+        optional("cleanup_interval", number(cleanup, 1, CLEANUP_INTERVAL_MAX_SECONDS)),
+        optional("compression_enabled", schema::boolean(compression)),
         optional("compression_method", response::compression_method()),
-        optional("encryption_enabled", switch(encryption)),
+        optional("encryption_enabled", schema::boolean(encryption)),
         optional("lfu_aging", lfu_aging()),
     ]
 }
@@ -256,34 +242,23 @@ async fn read(
 
 /// Returns where each field of a configuration gets its value from.
 fn sources(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> Sources {
-    let unset =
-        if state.namespace_id(DEFAULT_NAMESPACE) == Some(namespace) { Source::BuiltIn } else { Source::Inherited };
-    let source = |field| state.own_value(Owner::Space(namespace, backend), field).map_or(unset, |_| Source::Own);
+    let unset = if state.usual_space().0 == namespace { Source::BuiltIn } else { Source::Inherited };
+    let source = |field| if state.sets(namespace, backend, field) { Source::Own } else { unset };
     Section::Cache.fields().map(|field| (field.name(), source(field))).collect()
 }
 
-async fn replace(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
+async fn post(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
     let (deadline, Whole(given)) = (input.deadline, &input.body);
-    let backend = given.backend.unwrap_or(Backend::Memory);
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
+    let backend = given.backend.unwrap_or(Backend::Memory);
     api.check_configured(backend, &["body", "backend"], deadline).await?;
     let view = api.shared.view.load_full();
-    let lfu_aging = LfuAging::ALL[view.state.default_of(Setting::LfuAging) as usize];
-    let config = given.patch().applied_to(&CacheConfig { backend, lfu_aging, ..CacheConfig::default() });
-    let remarks = remarks::on_omitted(&given.patch(), &view.state.config_of(namespace, backend).0, &config)
-        + &remarks::on_backend(backend, view.default_backend());
-    let command = match given.compression_method {
-        None => Command::PutConfig { namespace, config },
-        Some(method) => {
-            let values = Section::Cache.fields().map(|field| (field, Some(field.in_config(&config))));
-            let values: Vec<_> = values.chain([(Setting::CompressionMethod, Some(method as u64))]).collect();
-            Command::patch(namespace, backend, &values)
-        }
-    };
-    let mut changed =
-        change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await?;
+    let purpose = if view.state.has_covering_fields() { Purpose::Post } else { Purpose::Patch };
+    let target = Target { namespace, backend, is_named: given.backend.is_some() };
+    let remark = given.backend.and_then(|backend| remarks::on_backend(backend, view.default_backend()));
+    let mut changed = change(&api, &input, target, &given.values(), purpose(namespace, backend)).await?;
     let Tagged(Covered(response, _), _) = &mut changed;
-    response.message += &remarks;
+    response.message.extend(remark.map(|remark| format!(". {remark}")));
     Ok(changed)
 }
 
@@ -303,17 +278,17 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
         return Err(ApiError::invalid(fault.with_text(in_body.as_str())));
     }
     let namespace = current_namespace(&api, &input.head.headers, deadline).await?;
-    let backend = api.backend_now(in_body.or(in_query));
+    let named = in_body.or(in_query);
+    let backend = api.backend_now(named);
     let view = api.shared.view.load_full();
-    let is_default = view.state.namespace_id(DEFAULT_NAMESPACE) == Some(namespace);
-    // A new cluster also sets some fields for the backends that its nodes lack, and it must be possible to undo that.
-    let is_founded = |(field, value): &(Setting, Option<u64>)| {
+    let is_default = view.state.usual_space().0 == namespace;
+    // A backend that the nodes lack may have values from the founding or an upgrade, and it must be possible to undo those.
+    let is_undone = |(field, value): &(Setting, Option<u64>)| {
         let is_set = view.state.own_value(Owner::Space(namespace, backend), *field).is_some();
-        let is_undone = view.state.configs.contains_key(&(namespace, backend))
-            && value.is_none_or(|value| value == field.built_in());
-        field.is_founded_for_all_backends() && (is_set || is_undone)
+        (field.covers_backends() || *field == Setting::LfuAging)
+            && (is_set || value.is_none_or(|value| value == field.built_in()))
     };
-    if !(is_default && values.iter().all(is_founded)) {
+    if !(is_default && values.iter().all(is_undone)) {
         api.check_configured(backend, &["body", "backend"], deadline).await?;
     }
     for (field, value) in values.iter_mut().filter(|(_, value)| is_default && value.is_none()) {
@@ -322,38 +297,48 @@ async fn patch(api: Arc<ApiState>, input: Input<Change, BackendParam>) -> Change
     if let Some(backend) = default_backend {
         api.check_configured(backend, &["body", "default_backend"], deadline).await?;
     }
-    // Until all nodes are upgraded, use the earlier command if it can express the change.
-    let needs_upgrade = !given.unset.is_empty()
-        || given.read_from.is_some()
-        || given.write_behind_ack.is_some()
-        || given.compression_method.is_some();
-    let command = if needs_upgrade
-        || api.to_api_error(api.cache.supports(FeatureLevel::CONFIG_FIELDS, deadline).await, CallKind::Write)?
-    {
-        Command::patch(namespace, backend, &values)
-    } else {
-        Command::PatchConfig { namespace, backend, patch: given.patch(), default_backend }
-    };
-    change(&api, (namespace, backend), (input.audited(command), &input.head.headers), deadline).await
+    let target = Target { namespace, backend, is_named: named.is_some() };
+    change(&api, &input, target, &values, Purpose::Patch(namespace, backend)).await
+}
+
+/// The configuration that a request changes.
+#[derive(Clone, Copy)]
+struct Target {
+    namespace: NamespaceId,
+    backend: Backend,
+    /// Whether the request names the backend. If not, its covering fields are for the whole namespace.
+    is_named: bool,
 }
 
 /// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
 async fn current_namespace(api: &ApiState, headers: &HeaderMap, deadline: Deadline) -> Result<NamespaceId, ApiError> {
+    // What a change covers depends on the feature level, so wait for a new cluster to reach its own.
+    api.to_api_error(api.cache.supports(FeatureLevel::COVERING_FIELDS, deadline).await, CallKind::Write)?;
     api.to_api_error(api.cache.present_namespace(namespace_name(headers)?, deadline).await, CallKind::Write)
 }
 
 /// Proposes a configuration change, and responds once every serving node has applied it.
-async fn change(
+async fn change<B, Q>(
     api: &ApiState,
-    (namespace, backend): (NamespaceId, Backend),
-    (command, headers): (Command, &HeaderMap),
-    deadline: Deadline,
+    input: &Input<B, Q>,
+    Target { namespace, backend, is_named }: Target,
+    values: &[(Setting, Option<u64>)],
+    purpose: Purpose,
 ) -> Changed {
-    let command = Resource::Config(namespace, backend).if_match(headers, &api.shared.view.load().state, command)?;
+    let (deadline, before) = (input.deadline, api.shared.view.load_full());
+    let edits = if is_named {
+        backend_edits(namespace, backend, values)
+    } else {
+        before.state.covering_edits(namespace, backend, values)
+    };
+    let command = input.audited(Command::Configure { edits, expected: None, purpose, message: String::new() });
+    let command = Resource::Config(namespace, backend).if_match(&input.head.headers, &before.state, command)?;
     let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
     let view = api.shared.view.load();
     let (config, version) = view.state.config_of(namespace, backend);
     let mut response = response::config_changed(&config, view.default_backend(), version);
+    let kept = values.iter().filter_map(|(field, _)| kept_values(&view.state, namespace, *field).filter(|_| !is_named));
+    response.message.extend(kept.map(|remark| format!(". {remark}")));
     response.compression_method = view.state.compression_method(namespace).as_str();
     response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
     (response.read_from, response.sources) =

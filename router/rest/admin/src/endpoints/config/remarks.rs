@@ -1,36 +1,28 @@
-//! The sentences that tell the caller of `POST /api/cache/config` about effects that it may not expect. Each is empty,
-//! or continues the response's message.
+//! The sentences that tell the caller of a change what it does not reach.
 
 use ringhold_model::{
-    cluster::Section,
-    config::{Backend, CacheConfig, ConfigPatch},
+    NamespaceId,
+    cluster::{ClusterState, Field, Owner},
+    config::Backend,
 };
 
-/// Names the fields that the request has changed although it omits them.
-pub(super) fn on_omitted(given: &ConfigPatch, before: &CacheConfig, after: &CacheConfig) -> String {
-    let omitted = Section::Cache.fields().filter(|field| field.in_patch(given).is_none());
-    let changes: Vec<String> = omitted
-        .filter_map(|field| {
-            let [old, new] = [before, after].map(|config| field.text(field.in_config(config)));
-            (old != new).then(|| format!("{} from {old} to {new}", field.name()))
-        })
-        .collect();
-    if changes.is_empty() {
-        return String::new();
-    }
-    format!(
-        ". Omitted fields were reset to their defaults: {}. PATCH changes only the given fields",
-        changes.join(", ")
-    )
+/// Names the backends that keep another value of their own, after a field was changed for their whole namespace.
+pub(in crate::endpoints) fn kept_values(state: &ClusterState, namespace: NamespaceId, field: Field) -> Option<String> {
+    let differs = |backend: &&Backend| {
+        let inherited = field.in_config(&state.inherited_config(namespace, **backend));
+        state.own_value(Owner::Space(namespace, **backend), field).is_some_and(|own| own != inherited)
+    };
+    let names: Vec<_> = Backend::ALL.iter().filter(differs).map(|backend| backend.as_str()).collect();
+    (field.covers_backends() && !names.is_empty())
+        .then(|| format!("These backends keep their own {}: {}", field.name(), names.join(", ")))
 }
 
 /// Says that configuring a backend has not made it the default one.
-pub(super) fn on_backend(backend: Backend, default: Backend) -> String {
-    if backend == default {
-        return String::new();
-    }
-    format!(
-        ". It applies only to requests that name the backend {backend}. The default backend is still {default}; PATCH \
-         default_backend to change that"
-    )
+pub(super) fn on_backend(backend: Backend, default: Backend) -> Option<String> {
+    (backend != default).then(|| {
+        format!(
+            "It applies only to requests that name the backend {backend}. The default backend is still {default}; PATCH \
+             default_backend to change that"
+        )
+    })
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
     NamespaceId,
-    cluster::{ClusterState, Command, Difference, Field, NodeState, Owner, SettingsPatch},
+    cluster::{ClusterState, Command, Difference, Field, NodeState, Owner, Setting, SettingsPatch},
     config::{Backend, CacheConfig},
     key::DEFAULT_NAMESPACE,
     units::bytes,
@@ -17,7 +17,7 @@ use ringhold_rest_core::{
 use ringhold_router_core::cache::Estimator;
 use ringhold_rpc::Deadline;
 
-use crate::endpoints::cluster::moves_of;
+use crate::endpoints::{cluster::moves_of, config::kept_values};
 
 /// The number of namespaces that one sentence names.
 const NAMES_MAX: usize = 10;
@@ -125,14 +125,25 @@ impl Effects {
         self.add_names("New values are no longer encrypted in", exposed.map(|(_, namespace)| &namespace.name));
     }
 
-    /// Names the namespaces that do not follow a change of the namespace `default`.
+    /// Names the backends and namespaces that do not follow a change of the namespace `default`.
     fn add_inheritance(&mut self, then: &ClusterState, changes: &[Difference]) {
-        for Difference { setting, .. } in changes.iter().filter(|change| !change.setting.inherits()) {
-            let Owner::Space(_, backend) = setting.owner else { continue };
-            let others = then.namespaces.iter().filter(|(_, namespace)| namespace.name != DEFAULT_NAMESPACE);
-            let own = others.filter(|(id, _)| then.own_value(Owner::Space(**id, backend), setting.field).is_some());
-            let text = format!("Namespaces with their own {} on {backend} do not follow default", setting.field.name());
-            self.add_names(&text, own.map(|(_, namespace)| &namespace.name));
+        let (default, usual) = then.usual_space();
+        let mut named = BTreeSet::new();
+        for Difference { setting: Setting { owner, field }, .. } in changes {
+            let backend = match owner {
+                _ if owner.namespace().is_none_or(|name| name != DEFAULT_NAMESPACE) => continue,
+                Owner::Space(_, backend) => *backend,
+                _ if field.covers_backends() => {
+                    self.sentences.extend(kept_values(then, default, *field).map(|sentence| sentence + "."));
+                    usual
+                }
+                _ => continue,
+            };
+            let own = then.namespaces.iter().filter(|(id, _)| **id != default && then.sets(**id, backend, *field));
+            let text = format!("Namespaces with their own {} on {backend} do not follow default", field.name());
+            if named.insert((backend, *field)) {
+                self.add_names(&text, own.map(|(_, namespace)| &namespace.name));
+            }
         }
     }
 
@@ -159,7 +170,8 @@ fn evicted_on(node: &NodeStats, backend: Backend, then: &ClusterState, growth: f
     for space in
         node.spaces.iter().filter(|space| space.backend == backend && then.namespaces.contains_key(&space.namespace))
     {
-        let own = then.configs.get(&(space.namespace, backend)).filter(|_| space.namespace != default);
+        let own =
+            then.configs.get(&(space.namespace, backend)).filter(|_| then.has_own_limits(space.namespace, backend));
         let kept = own.map_or(1.0, |own| fraction_kept(held(space), &own.config));
         evicted += space.items as f64 * (1.0 - kept);
         if Estimator::shares_node_limits(backend, own.is_some()) {

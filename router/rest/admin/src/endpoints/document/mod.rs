@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use http::Method;
 use ringhold_model::{
-    cluster::{ClusterState, Purpose},
+    cluster::Purpose,
     document::{self, Document, Format},
     wire::HistoryRequest,
 };
@@ -32,11 +32,11 @@ use self::{
 };
 
 const TAG: &str = "configuration";
-const EXAMPLE: &str = "namespaces:\n  shop:\n    backends:\n      memory:\n        default_ttl: 10m\n";
+const EXAMPLE: &str = "namespaces:\n  shop:\n    default_ttl: 10m\n";
 const ERRORS: &[u16] = &[400, 408, 4093, 412, 413, 415, 422, 500, 503, 504];
 
 pub(super) fn definitions() -> [Endpoint; 6] {
-    let exported = Export { revision: 7, document: EXAMPLE.into(), frozen: Vec::new() };
+    let exported = Export { revision: 7, document: EXAMPLE.into() };
     let applying = "Validates the whole document, and applies its changes all or none. It is refused with 412 if one of the fields \
         that it changes is changed in the meantime. It creates namespaces, and never deletes one.";
     let restoring = "Applies the configuration of an earlier revision as a new revision. It is refused with 409 if the history no longer \
@@ -94,15 +94,6 @@ struct Export {
     revision: u64,
     /// The text of the document.
     document: String,
-    /// The configurations that were stored as a whole, and therefore inherit nothing from the namespace `default`.
-    #[schema(inline)]
-    frozen: Vec<Frozen>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Frozen {
-    namespace: String,
-    backend: &'static str,
 }
 
 /// A JSON Schema of draft 7.
@@ -149,16 +140,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportQuery>) -> Resul
     let request = HistoryRequest { view: view.index(), ..HistoryRequest::default() };
     let revision = api.to_api_error(api.cache.revisions(request, input.deadline).await, CallKind::Read)?.current;
     let format = if input.query.format == "json" { Format::Json } else { Format::Yaml };
-    Ok(Success(Export { revision, document: document::export(&view.state, format), frozen: frozen(&view.state) }))
-}
-
-fn frozen(state: &ClusterState) -> Vec<Frozen> {
-    let spaces = state.configs.keys().filter(|(id, backend)| state.is_frozen(*id, *backend));
-    spaces
-        .filter_map(|(id, backend)| {
-            Some(Frozen { namespace: state.namespaces.get(id)?.name.clone(), backend: backend.as_str() })
-        })
-        .collect()
+    Ok(Success(Export { revision, document: document::export(&view.state, format) }))
 }
 
 async fn json_schema(_: Arc<ApiState>, _: Input) -> Result<Plain<JsonSchema>, ApiError> {
@@ -173,7 +155,9 @@ async fn submit(api: Arc<ApiState>, mut input: Input<Submission>, kind: CallKind
     let parsed = proposal::in_background(move || Document::parse_with_warnings(&text, prune)).await?;
     let (mut document, warnings) = parsed.map_err(invalid)?;
     api.catch_up(kind, input.deadline).await?;
-    api.shared.view.load().state.fill_in_defaults(&mut document.desired, prune);
+    let view = api.shared.view.load_full();
+    view.state.fill_in_defaults(&mut document.desired, prune);
+    view.state.resolve_inheritance(&mut document.desired, prune);
     let request = Request { document, prune, pinned: *revision, purpose: Purpose::Apply, message };
     let Success(mut diff) = request.run(&api, &input, kind).await?;
     diff.warnings = warnings.iter().map(ToString::to_string).collect();

@@ -8,7 +8,7 @@ use ringhold_model::{
     cluster::{ClusterState, Command, Difference, Field, Owner, Purpose, Rejection, differences, fingerprint},
     config::Backend,
     document::{Document, Mistake},
-    key::NAMESPACES_MAX,
+    key::{DEFAULT_NAMESPACE, NAMESPACES_MAX},
     wire::{self, Fault, HistoryReply, HistoryRequest},
 };
 use ringhold_rest_core::{
@@ -120,6 +120,9 @@ impl Proposal {
             self.new_namespaces.iter().map(|name| Command::CreateNamespace { name: name.clone() }).collect();
         let state = state.preview(&creations).map_err(|rejection| self.explain(&rejection))?;
         let command = self.command(&state);
+        if !state.has_covering_fields() && command.level() >= FeatureLevel::COVERING_FIELDS {
+            return Err(ApiError::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade), CallKind::Write));
+        }
         if wire::encode(&command).is_ok_and(|bytes| bytes.len() <= COMMAND_BYTES_MAX) {
             return state.preview(&[command]).map_err(|rejection| self.explain(&rejection));
         }
@@ -150,8 +153,13 @@ impl Proposal {
                 ));
             }
             let backend = match setting.owner {
-                // The export of a new cluster has these even for the backends that its nodes lack.
-                Owner::Space(..) if !setting.inherits() && setting.field.is_founded_for_all_backends() => continue,
+                // An export may have these even for the backends that its nodes lack.
+                Owner::Space(ref name, _)
+                    if name == DEFAULT_NAMESPACE
+                        && (setting.field.covers_backends() || setting.field == Field::LfuAging) =>
+                {
+                    continue;
+                }
                 Owner::Space(_, backend) => backend,
                 _ if setting.field == Field::DefaultBackend => Backend::ALL[value as usize],
                 _ => continue,

@@ -2,7 +2,6 @@
 
 use ringhold_model::{
     cluster::{ClusterState, Difference, Field, Owner, Setting},
-    config::Backend,
     key::NO_NAMESPACE,
 };
 use serde::Serialize;
@@ -118,8 +117,11 @@ impl Change {
         let field = setting.field;
         let describe = |value, state: Option<&ClusterState>| match (setting.resolved(value), state, &setting.owner) {
             (Some(value), ..) => (field.plain(value), field.text(value)),
-            (None, Some(state), Owner::Space(_, backend)) => {
-                let inherited = field.in_config(&state.config_of(NO_NAMESPACE, *backend).0);
+            (None, Some(state), Owner::Space(name, _) | Owner::Namespace(name)) => {
+                let backend =
+                    if let Owner::Space(_, backend) = setting.owner { backend } else { state.usual_space().1 };
+                let id = state.namespace_id(name).filter(|_| matches!(setting.owner, Owner::Space(..)));
+                let inherited = field.in_config(&state.inherited_config(id.unwrap_or(NO_NAMESPACE), backend));
                 (Value::Null, format!("{} (inherited)", field.text(inherited)))
             }
             (None, ..) => (Value::Null, "inherited".to_owned()),
@@ -137,6 +139,6 @@ impl Change {
 }
 
 pub(super) fn example_difference() -> Difference {
-    let setting = Setting { owner: Owner::Space("shop".into(), Backend::Memory), field: Field::DefaultTtl };
+    let setting = Setting { owner: Owner::Namespace("shop".into()), field: Field::DefaultTtl };
     Difference { setting, before: None, after: Some(600) }
 }
