@@ -3,7 +3,10 @@
 use std::{net::TcpListener, path::PathBuf, sync::Arc, time::Duration};
 
 use ringhold_engine::seal;
-use ringhold_model::{NodeId, cluster::ClusterState};
+use ringhold_model::{
+    NodeId,
+    cluster::{CacheSettings, ClusterState},
+};
 use ringhold_raft::{Formation, Founding, Listen, StoreKind, Timings};
 use ringhold_rpc::tls::Tls;
 
@@ -35,6 +38,8 @@ pub struct Options {
     pub formation: Formation,
     /// The initial cluster settings, used only if this node forms the cluster.
     pub founding: Founding,
+    /// The cache settings that were given explicitly. Those that differ from the node's previous start take effect.
+    pub cache_settings: CacheSettings,
     /// The storage engine of the Raft log.
     pub store: StoreKind,
     /// The timeouts and intervals of Raft.
@@ -90,6 +95,7 @@ impl Options {
             row_format: backend::Format::default(),
             sealing: seal::Settings::default(),
             machine_warnings: Arc::new(|_| Vec::new()),
+            cache_settings: CacheSettings::new(),
             ignored_settings: Arc::new(|_, _| Vec::new()),
             grace: Duration::from_secs(5),
             tls: None,

@@ -100,6 +100,7 @@ impl Node {
         raft.zone = options.zone;
         raft.weight = options.weight;
         raft.value_keys = options.sealing.keys.marks();
+        raft.cache_settings = options.cache_settings;
         raft.formation = options.formation;
         raft.store = options.store;
         raft.timings = options.timings;

@@ -27,6 +27,7 @@ pub mod any_bytes;
 mod book;
 mod bootstrap;
 mod borrow;
+mod cache_settings;
 mod clock_check;
 mod closing;
 mod config;

@@ -16,7 +16,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     announce,
     bootstrap::{ConsentCall, sorted},
-    borrow, clock_check, disk_reports, election,
+    borrow, cache_settings, clock_check, disk_reports, election,
     error::{BuildError, RunError},
     folder::Folder,
     handle::Handle,
@@ -69,6 +69,7 @@ impl Node {
                 zone: options.zone,
                 weight: options.weight,
                 value_keys: options.value_keys,
+                cache: options.cache_settings,
                 formation: formation.clone(),
                 founding: options.founding,
                 timings: options.timings,
@@ -136,6 +137,7 @@ impl Node {
         tasks.spawn(leader::do_urgent(Arc::clone(&shared)));
         tasks.spawn(leasing::server::run(Arc::clone(&shared), self.leases));
         tasks.spawn(leasing::client::run(Arc::clone(&shared)));
+        tasks.spawn(cache_settings::keep_reported(Arc::clone(&shared)));
         tasks.spawn(token_renewal::record_missing_token(Arc::clone(&shared)));
         let mut started = JoinSet::new();
         started.spawn(start::announce_start(Arc::clone(&shared)));

@@ -3,6 +3,7 @@
 use std::{net::TcpListener, path::PathBuf, sync::Arc, time::Duration};
 
 use ringhold_model::{
+    cluster::CacheSettings,
     cluster::ValueKey,
     config::{Backend, CacheConfig},
 };
@@ -30,6 +31,8 @@ pub struct Options {
     pub weight: u32,
     /// The fingerprints of the keys with which this node encrypts values.
     pub value_keys: Vec<ValueKey>,
+    /// The cache settings that were given explicitly. Those that differ from the node's previous start take effect.
+    pub cache_settings: CacheSettings,
     /// The way in which a node with an empty data folder finds its cluster. Once the node is a member, the addresses
     /// are used only for announcements.
     pub formation: Formation,
@@ -165,6 +168,7 @@ impl Options {
             zone: String::new(),
             weight: 100,
             value_keys: Vec::new(),
+            cache_settings: CacheSettings::new(),
             formation: Formation::default(),
             founding: Founding::default(),
             store: StoreKind::default(),

@@ -13,7 +13,9 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use ringhold_model::{
     ClusterId, Incarnation, NodeId, RangeId,
-    cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, Starts, ValueKey},
+    cluster::{
+        Addresses, CacheSettings, ClusterState, Command, Proposal, Reply, RequestId, SavedRanges, Starts, ValueKey,
+    },
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
 };
@@ -57,6 +59,7 @@ pub(crate) struct Settings {
     pub(crate) zone: String,
     pub(crate) weight: u32,
     pub(crate) value_keys: Vec<ValueKey>,
+    pub(crate) cache: CacheSettings,
     pub(crate) formation: Formation,
     pub(crate) founding: Founding,
     pub(crate) timings: Timings,

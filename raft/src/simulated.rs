@@ -106,6 +106,7 @@ impl Simulated {
         let shared = Shared::new(Parts {
             settings: Settings {
                 value_keys: Vec::new(),
+                cache: Default::default(),
                 zone: options.zone,
                 weight: 100,
                 formation,

@@ -13,7 +13,7 @@ use ringhold_rpc::Deadline;
 
 use crate::{
     borrow::fetch_state,
-    clock_check, folder_check,
+    cache_settings, clock_check, folder_check,
     handle::ProposeError,
     propose::propose_own,
     shared::{Me, Shared},
@@ -99,7 +99,8 @@ async fn propose_start(
     if !is_mixed && !report_keys(shared, node).await {
         return Ok(());
     }
-    if !rows.is_open(shared, node).await {
+    // The settings come before the start, so that this process never serves under those that it was to replace.
+    if !cache_settings::report(shared, node).await || !rows.is_open(shared, node).await {
         return Ok(());
     }
     if shared.settings.has_raft && !clock_check::allows_start(shared, clock_wait_ends).await {

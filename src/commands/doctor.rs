@@ -107,14 +107,12 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
         CheckResult::new(without_password(url), fetch_health(request).await)
     };
     let mut places = join_all(urls.iter().map(check_router)).await;
-    let mut ranges = None;
     // The list of nodes comes from the first router. If it is down or has no cluster, its own result already reports
     // that.
     if places[0].knows_cluster {
         let cluster: Result<Status, _> =
             client.call(Method::GET, &status::path()).await.and_then(|response| responses::read(&response));
         if let Ok(status) = &cluster {
-            ranges = Some(status.ranges.total);
             let living = status.nodes.iter().filter(|node| node.is_alive);
             let relayed = std::mem::take(&mut places[0].node_warnings);
             places.extend(join_all(living.map(|node| check_node(&http, node, &relayed))).await);
@@ -124,14 +122,12 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
                 places.extend(checked.into_iter().filter(|result| result.version.is_some()));
             }
         }
-        let mut whole = check_cluster(cluster, &places);
-        whole.notes.extend(super::config::frozen_note(client).await);
-        places.push(whole);
+        places.push(check_cluster(cluster, &places));
     }
     // Check only the settings file, not the environment, where `CACHE_API_KEY` may be this client's own credential.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));
     if let Some(file) = file {
-        let mut changes = settings_file::check(file, ranges, global).await;
+        let mut changes = settings_file::check(file);
         // Drop the problems that a running node or router has already reported, as it does if it was started with this
         // file.
         changes.retain(|change| !places.iter().any(|result| result.changes.contains(change)));

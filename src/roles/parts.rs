@@ -46,6 +46,7 @@ pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation, memo
         metrics: settings.metrics_enabled,
         tracking: settings.performance_tracking,
         machine_warnings: Arc::new(move |max_memory| Machine::here().warnings(nodes_here, max_memory, cap, &data)),
+        cache_settings: settings.initial.cache.clone(),
         ignored_settings: Arc::new(move |state, node| initial.ignored_in(state, node)),
         release: build_info::VERSION,
         ..Options::new(folder, Listen::Bound(listen), health, settings.founding.clone())

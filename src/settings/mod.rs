@@ -41,7 +41,6 @@ mod variables;
 
 pub(crate) use build::{REDIS_PORT, build};
 pub(crate) use given::{ENV_FILE, Given};
-pub(crate) use initial::{DEFAULT_BACKEND, FieldValues, FormerValues, InitialSettings, RANGES};
 pub(crate) use internal_tls::{cluster_secret, is_health_tls};
 pub(crate) use machine::Machine;
 pub(crate) use traces::unsupported as unsupported_trace_variables;

@@ -21,9 +21,6 @@ use crate::{
     terminal::print_note,
 };
 
-/// The number of frozen configurations that `doctor` names.
-const FROZEN_SHOWN: usize = 10;
-
 pub(super) async fn run(command: ConfigCommand, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     if namespace.is_some() && !matches!(command, ConfigCommand::Fields(_) | ConfigCommand::Schema) {
         return Err(Failure::usage("this command covers all namespaces; leave out --namespace and RINGHOLD_NAMESPACE"));
@@ -62,22 +59,4 @@ async fn export(file: Option<&path::Path>, syntax: Option<Syntax>, client: &Clie
     fs::write(file, document).and_then(sync).with_context(|| format!("{} cannot be written", file.display()))?;
     print_note(&format!("Wrote revision {} to {}.", response.field("revision")?, file.display()));
     Ok(())
-}
-
-/// Returns the note of `doctor` about namespaces that hold a frozen copy. There is none if the router is too old to list
-/// them, or if the caller may not see them.
-pub(super) async fn frozen_note(client: &Client) -> Option<String> {
-    let response = client.call(Method::GET, &Path::new("/api/config")).await.ok()?;
-    let frozen = response.list("frozen").ok().filter(|frozen| !frozen.is_empty())?;
-    let names = frozen
-        .iter()
-        .take(FROZEN_SHOWN)
-        .filter_map(|one| Some(format!("{} on {}", one.text("namespace")?, one.text("backend")?)));
-    let more = frozen.len().checked_sub(FROZEN_SHOWN).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
-    Some(format!(
-        "these namespaces hold a frozen copy of the configuration, and do not follow changes of `default`: {}{}. To let one inherit a \
-         field, run `ringhold -n NAME config unset FIELD`",
-        names.collect::<Vec<_>>().join(", "),
-        more.unwrap_or_default()
-    ))
 }

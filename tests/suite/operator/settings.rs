@@ -1,8 +1,9 @@
-//! Settings that have no effect are named at the start and by `doctor`.
+//! Changed settings take effect at a restart, and those that have no effect are named at the start and by `doctor`.
 
 use std::{fs, path::Path};
 
 use ringhold_harness::{client::Api, fleet::Fleet, process::Process, status::wait_healthy, wait};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::run;
@@ -26,61 +27,62 @@ async fn wait_logged(process: &Process, text: &str) {
 }
 
 #[tokio::test]
-async fn an_edited_env_file_is_reported_once_until_the_suggested_commands_are_run() {
+async fn an_edited_env_file_takes_effect_at_the_next_start_unless_the_api_has_set_the_field() {
     let folder = TempDir::new().expect("a temporary folder");
     let folder = folder.path();
-    fs::write(folder.join(".env"), "CACHE_MAX_ITEMS=7\n").expect("written");
+    fs::write(folder.join(".env"), "CACHE_MAX_ITEMS=7\nCACHE_DEFAULT_TTL=70\nRINGHOLD_DEV_PERSIST=true\n")
+        .expect("written");
     let (mut first, url) = start_dev("first", folder, "2").await;
     wait_healthy(&Api::new(&url)).await;
     let second = run(folder, &url, &DEV);
     assert!(second.code == Some(1) && second.text.contains("--data") && !second.text.contains("FILE_"), "{second:?}");
-
-    fs::write(folder.join(".env"), "CACHE_MAX_ITEMS=8\nCACHE_MAX_MEMORY=64mb\nCACHE_STRATEGY=LRU\n").expect("written");
-    let before_restart = run(folder, &url, &["doctor"]);
-    assert!(before_restart.text.contains("CACHE_MAX_ITEMS=8 has no effect"), "{before_restart:?}");
+    assert_eq!(run(folder, &url, &["config", "set", "default_ttl=71"]).code, Some(0));
+    let doctor = run(folder, &url, &["doctor"]);
+    assert!(doctor.text.contains("settings in .env") && !doctor.text.contains("has no effect"), "{doctor:?}");
     assert!(first.terminate().success() && !first.logged().contains("has no effect"), "{}", first.logged());
 
+    let key = "07".repeat(32);
+    let edited = "CACHE_MAX_ITEMS=8\nCACHE_DEFAULT_TTL=80\nCACHE_STRATEGY=LFU\nCACHE_ENCRYPTION_ENABLED=true\nRINGHOLD_DEV_PERSIST=true";
+    fs::write(folder.join(".env"), format!("{edited}\nCACHE_ENCRYPTION_KEY={key}\n")).expect("written");
     let (mut restarted, url) = start_dev("restarted", folder, "2").await;
+    for (backend, strategy) in [("memory", "lfu"), ("file", "lru")] {
+        let config = Api::new(&url).get(&format!("/api/cache/config?backend={backend}")).await.ok()["config"].take();
+        let fields = ["max_items", "default_ttl", "strategy", "encryption_enabled"].map(|name| &config[name]);
+        assert_eq!(json!(fields), json!([8, 71, strategy, true]), "{backend}");
+    }
     wait_healthy(&Api::new(&url)).await;
-    wait_logged(&restarted, "this one has max_items=7").await;
+    wait_logged(&restarted, "because the field was set through the API").await;
     let doctor = run(folder, &url, &["doctor"]);
     let commands: Vec<_> = doctor.text.split('`').filter_map(|part| part.strip_prefix("ringhold config ")).collect();
-    assert_eq!(
-        (doctor.code, &commands[..]),
-        (Some(1), &["set max_memory=67108864", "set max_items=8"][..]),
-        "{doctor:?}"
-    );
-    for command in commands {
-        let arguments: Vec<_> = ["config"].into_iter().chain(command.split(' ')).collect();
-        assert_eq!(run(folder, &url, &arguments).code, Some(0), "{command}");
-    }
+    assert_eq!((doctor.code, &commands[..]), (Some(1), &["set default_ttl=80s"][..]), "{doctor:?}");
+    assert_eq!(run(folder, &url, &["config", "set", "default_ttl=80s"]).code, Some(0));
     let doctor = run(folder, &url, &["doctor"]);
     assert!(!doctor.text.contains("has no effect"), "{doctor:?}");
     assert!(restarted.terminate().success());
-    assert_eq!(restarted.logged().matches("has no effect").count(), 2, "{}", restarted.logged());
+    assert_eq!(restarted.logged().matches("has no effect").count(), 1, "{}", restarted.logged());
 
     let (smaller, _) = start_dev("smaller", folder, "1").await;
     wait_logged(&smaller, "Start it with --nodes 2").await;
 }
 
 #[tokio::test]
-async fn a_setting_that_formed_the_cluster_needs_no_edit_after_config_set() {
-    let folder = TempDir::new().expect("a temporary folder");
-    let folder = folder.path();
-    // The cluster stores no value that equals the built-in default, such as this strategy.
-    fs::write(folder.join(".env"), "CACHE_MAX_ITEMS=7\nCACHE_STRATEGY=lru\n").expect("written");
-    let (_dev, url) = start_dev("dev", folder, "1").await;
-    wait_healthy(&Api::new(&url)).await;
-    for change in ["max_items=8", "strategy=lfu", "max_items=9"] {
-        assert_eq!(run(folder, &url, &["config", "set", change]).code, Some(0), "{change}");
+async fn health_says_that_encryption_waits_until_the_last_node_has_the_key() {
+    let mut fleet = Fleet::prepare(2).with_flags(&["--ranges", "64"]);
+    fleet.start_nodes(&[0, 1]);
+    fleet.start_router().await;
+    fleet.wait_healthy().await;
+    let (api, file) = (fleet.api(), fleet.folder().join("encrypting.env"));
+    fs::write(&file, format!("CACHE_ENCRYPTION_ENABLED=true\nCACHE_ENCRYPTION_KEY={}\n", "07".repeat(32)))
+        .expect("written");
+    let mut fleet = fleet.with_flags(&["--ranges", "64", "--env-file", &file.to_string_lossy()]);
+    for (node, is_encrypting) in [(0, false), (1, true)] {
+        assert!(fleet.terminate(node).success());
+        fleet.start_nodes(&[node]);
+        fleet.wait_healthy().await;
+        assert_eq!(api.get("/api/cache/config").await.ok()["config"]["encryption_enabled"], is_encrypting);
+        let health = api.get("/health").await.text;
+        assert_eq!(health.contains("CACHE_ENCRYPTION_ENABLED=true is not in force yet"), !is_encrypting, "{health}");
     }
-    let doctor = run(folder, &url, &["doctor"]);
-    assert!(doctor.text.contains("settings in .env") && !doctor.text.contains("has no effect"), "{doctor:?}");
-
-    fs::write(folder.join(".env"), "CACHE_MAX_ITEMS=10\n").expect("written");
-    let doctor = run(folder, &url, &["doctor"]);
-    assert!(doctor.text.contains("CACHE_MAX_ITEMS=10 has no effect"), "{doctor:?}");
-    assert!(doctor.text.contains("restart one node at a time"), "{doctor:?}");
 }
 
 #[tokio::test]
@@ -97,9 +99,9 @@ async fn a_node_reports_the_settings_that_its_cluster_overrides() {
     other_cluster.start_nodes(&[0]);
     let foreign = other_cluster.members[0].rpc.to_string();
     fleet.members[0].formation = ["--join".into(), foreign.clone()];
-    let mut fleet = fleet.with_flags(&["--ranges", "128", "--cache-default-ttl", "10m", "--weight", "50"]);
+    let mut fleet = fleet.with_flags(&["--ranges", "128", "--cache-backend", "file", "--weight", "50"]);
     fleet.start_nodes(&[0]);
-    let expected = ["RINGHOLD_RANGES=128", "default_ttl=600", "`ringhold cluster weight 1 default`", &foreign];
+    let expected = ["RINGHOLD_RANGES=128", "default_backend=file", "`ringhold cluster weight 1 default`", &foreign];
     for text in expected {
         wait_logged(fleet.process(0), text).await;
     }
