@@ -19,7 +19,7 @@ const ENGINE: Layers = &[
     &["operations"],
     &["walks"],
     &["tiers"],
-    &["accounting", "adviser", "changes", "compaction", "compression", "diagnosis", "trimming"],
+    &["accounting", "adviser", "changes", "compaction", "compression", "container_guard", "diagnosis", "trimming"],
     &["apply"],
     &["maintenance", "saved"],
 ];

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ptr};
 use crate::{
     policy::Pool,
     records::{Budget, charge},
-    table::{Engine, Shard, View},
+    table::{Engine, Shard, Stubs, View},
 };
 
 /// A number of items, and their bytes.
@@ -39,7 +39,8 @@ impl Engine {
                 format!("{name} counts {counted:?} items and bytes for {charged:?}, after {underflows} underflows")
             })
         };
-        self.budgets(&self.view.load()).filter_map(mismatch).collect()
+        let stubs = self.shards.iter().filter_map(|shard| stub_mismatch(&shard.lock()));
+        self.budgets(&self.view.load()).filter_map(mismatch).chain(stubs).collect()
     }
 
     fn budgets<'a>(&'a self, view: &'a View) -> impl Iterator<Item = (&'static str, &'a Budget)> {
@@ -76,6 +77,13 @@ impl Engine {
                 .for_each(|allowance| recount.add(&allowance.led, (reserved.items, reserved.bytes)));
         }
     }
+}
+
+fn stub_mismatch(shard: &Shard) -> Option<String> {
+    let mut stubs = Stubs::default();
+    let slots = shard.spaces.iter().flatten().flat_map(|space| space.index.all(&shard.slots));
+    slots.for_each(|at| stubs.add(shard.slots.get(at).block()));
+    (stubs != shard.stubs).then(|| format!("a shard counts {:?} for {stubs:?}", shard.stubs))
 }
 
 impl Recount<'_> {

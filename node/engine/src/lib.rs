@@ -37,6 +37,7 @@ mod apply;
 mod changes;
 mod compaction;
 mod compression;
+mod container_guard;
 mod diagnosis;
 mod eviction;
 mod maintenance;

@@ -63,6 +63,7 @@ impl Engine {
         let is_indexing = Indexer::new(self).step(now);
         charge_dictionaries(self, now);
         self.retire_spaces();
+        self.guard_container();
         // The best victims are known only once all records are in the eviction lists.
         let has_excess = !is_relisting && Trimmer::new(self).step(now);
         if self.is_filled_by_large_records() {

@@ -71,6 +71,7 @@ impl Shard {
         let counted = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         let part = self.part_index(shared, hash);
         shared.register_row(info, hash, &block, has_row);
+        self.stubs.add(&block);
         let at = self.slots.insert(hash, block);
         let space = self.space(shared, info);
         let (ordinal, has_changed_pool) = (space.ordinal, space.former_pool.is_some());
@@ -126,6 +127,8 @@ impl Shard {
         });
         let space = self.spaces[usize::from(info.number)].as_mut().expect("a used slot's space is there");
         space.tags.replace(at, old, &block);
+        self.stubs.remove(old);
+        self.stubs.add(&block);
         space.tally.bytes = (space.tally.bytes + new.charge).saturating_sub(before.charge);
         let part = &mut self.parts[part];
         part.sums.replace(info.number, before, new);
@@ -201,6 +204,8 @@ impl Shard {
             version: block.version(),
             charge: (shared.charge)(block),
         });
+        self.stubs.remove(slot.block());
+        self.stubs.add(block);
         self.count_led(part, number, |led| {
             led.admit(0, new.charge);
             led.release(0, before.charge);
@@ -249,6 +254,7 @@ impl Shard {
             self.set_listed(shared, part_index, may_order, Relisting::Done);
         }
         let block = self.slots.remove(at).expect("a linked slot holds a block");
+        self.stubs.remove(&block);
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };
         let charge = counted.charge;
         Unlinked { part: part_index, space: number, generation, has_changed_pool, is_cleared, hash, charge, record }

@@ -1,4 +1,10 @@
-//! The bound that a node's container puts on `max_memory`.
+//! The bound that a node's container puts on `max_memory`, and the stubs that count against it too.
+
+use std::iter::Sum;
+
+use ringhold_model::config::CacheConfig;
+
+use crate::records::{Block, charge};
 
 /// The highest `max_memory` that a node accepts, and the limit that it uses in place of a higher one.
 #[derive(Clone, Copy, Debug)]
@@ -21,5 +27,61 @@ impl MemoryCap {
     /// Returns the most bytes that may be loaded under this `max_memory`.
     pub(crate) fn loadable(self, max_memory: u64) -> u64 {
         self.lowered(max_memory).unwrap_or(self.accepted)
+    }
+}
+
+/// The stubs of the external backends' items in a shard or a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Stubs {
+    pub count: u64,
+    /// The memory that they take.
+    pub bytes: u64,
+}
+
+impl Stubs {
+    /// Counts a block, if it is such a stub.
+    #[inline]
+    pub(crate) fn add(&mut self, block: &Block) {
+        if let Some(bytes) = charge::of_stub(block) {
+            (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
+        }
+    }
+
+    /// Undoes [`Self::add`].
+    #[inline]
+    pub(crate) fn remove(&mut self, block: &Block) {
+        if let Some(bytes) = charge::of_stub(block) {
+            (self.count, self.bytes) = (self.count.saturating_sub(1), self.bytes.saturating_sub(bytes));
+        }
+    }
+}
+
+impl Sum for Stubs {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self { count: sum.count + one.count, bytes: sum.bytes + one.bytes })
+    }
+}
+
+/// How the stubs lower the configured limits in a container.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StubLimits {
+    /// The memory that the stubs take.
+    pub bytes: u64,
+    /// The most items in any pool of an external backend, while the stubs are short of room.
+    pub items_max: Option<u64>,
+}
+
+impl StubLimits {
+    /// Returns the node's byte limit for the items in memory.
+    pub(crate) fn memory_limit(self, max_memory: u64, cap: Option<MemoryCap>) -> u64 {
+        let Some(room) = cap.map(|cap| cap.loadable(max_memory)) else { return max_memory };
+        let left = room - self.bytes.min(room / 2);
+        if max_memory == 0 { left } else { max_memory.min(left) }
+    }
+
+    /// Returns the configuration of an external backend with the item limit that is in force.
+    pub(crate) fn applied_to(self, config: &CacheConfig) -> CacheConfig {
+        let limits = self.items_max.into_iter().chain(Some(config.max_items).filter(|limit| *limit != 0));
+        CacheConfig { max_items: limits.min().unwrap_or(0), ..config.clone() }
     }
 }

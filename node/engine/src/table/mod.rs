@@ -70,6 +70,7 @@ pub(super) mod tick_history;
 pub(super) mod view;
 pub(super) mod wipe;
 
+pub(crate) use self::memory_cap::{StubLimits, Stubs};
 pub(crate) use self::{
     by_shard::ROUND,
     claims::*,

@@ -21,7 +21,7 @@ use super::{
     jobs::relisting::{Relisting, RelistingPass, RelistingProgress},
     key_waits::KeyWaits,
     lease::Lease,
-    memory_cap::MemoryCap,
+    memory_cap::{MemoryCap, Stubs},
     prefix_index::PrefixIndex,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
@@ -125,6 +125,8 @@ pub(crate) struct Shard {
     pub slots: Slab,
     /// Each [`PinnedSlots`] of this shard holds a clone, which it takes under the shard's lock.
     pins: Arc<()>,
+    /// The stubs among the slots, including those of cleared items that are not freed yet.
+    pub stubs: Stubs,
     pub wheel: Wheel,
     pub field_schedule: FieldSchedule,
     pub parts: Vec<RangeState>,
@@ -186,6 +188,7 @@ impl Shard {
             first_range,
             slots: Slab::new(),
             pins: Arc::default(),
+            stubs: Stubs::default(),
             wheel: Wheel::new(),
             field_schedule: FieldSchedule::default(),
             parts: (first_range..first_range + ranges).map(part).collect(),

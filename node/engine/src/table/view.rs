@@ -14,7 +14,7 @@ use ringhold_model::{
 };
 
 use super::{
-    memory_cap::MemoryCap,
+    memory_cap::StubLimits,
     quota::Allowance,
     sealing::Sealing,
     shard::Shared,
@@ -81,6 +81,7 @@ pub(crate) struct Registry {
     external: Vec<Arc<Pool>>,
     /// The spaces of removed namespaces whose records are still being freed.
     pub retiring: Vec<Arc<SpaceInfo>>,
+    stub_limits: StubLimits,
     spaces: Numbers,
     pools: Numbers,
 }
@@ -132,6 +133,7 @@ impl Registry {
         Self {
             shards,
             occupancy_changes,
+            stub_limits: StubLimits::default(),
             default_pool,
             external,
             retiring: Vec::new(),
@@ -198,15 +200,17 @@ impl Registry {
                 let is_external = backend != Backend::Memory;
                 let shared = if is_external { &self.external[backend as usize] } else { &self.default_pool }.clone();
                 let is_default = Some(namespace) == default;
+                let limits = if is_external { self.stub_limits.applied_to(&config) } else { config.clone() };
                 if is_default {
                     shared.configure(&config, policy);
                     if is_external {
-                        shared.limit_by(&config)
+                        shared.limit_by(&limits)
                     } else {
-                        node.total.limit(config.max_items, capped(config.max_memory, node.memory_cap))
+                        node.total
+                            .limit(config.max_items, self.stub_limits.memory_limit(config.max_memory, node.memory_cap))
                     }
                 }
-                let has_limits = own.is_some() && !is_default;
+                let has_limits = state.has_own_limits(namespace, backend);
                 let may_share = !is_external && inherited.is_some_and(|node| evicts_alike(&config, &node.config));
                 let needs_pool = has_limits && !may_share;
                 let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_external);
@@ -218,7 +222,7 @@ impl Registry {
                     // A space that returns to inheriting all fields must lose its former limits. On an external backend,
                     // only its own pool can enforce the inherited ones.
                     if has_limits || is_external {
-                        pool.limit_by(&config);
+                        pool.limit_by(&limits);
                     } else {
                         pool.lift_limits();
                     }
@@ -294,6 +298,29 @@ impl Registry {
         }
     }
 
+    /// Returns the number of items in each pool of an external backend.
+    pub(crate) fn external_item_counts(&self, view: &View) -> Vec<u64> {
+        self.external_owners(view).filter_map(|info| Some(info.pool.budget.as_ref()?.items())).collect()
+    }
+
+    /// Puts new limits for the stubs in force, for this view and the following ones.
+    pub(crate) fn limit_for_stubs(&mut self, view: &View, node: &Shared, limits: StubLimits) {
+        let before = std::mem::replace(&mut self.stub_limits, limits);
+        if let Some(SpaceInfo { config, .. }) = view.default_space().map(Arc::as_ref) {
+            node.total.limit(config.max_items, limits.memory_limit(config.max_memory, node.memory_cap));
+        }
+        if before.items_max != limits.items_max {
+            self.external_owners(view).for_each(|info| info.pool.limit_by(&limits.applied_to(&info.config)));
+        }
+    }
+
+    /// Returns the spaces whose configurations limit the pools of the external backends.
+    fn external_owners<'a>(&self, view: &'a View) -> impl Iterator<Item = &'a Arc<SpaceInfo>> {
+        let default = view.default_space().map(|info| info.namespace);
+        let is_owner = move |info: &SpaceInfo| Some(info.namespace) == default || self.is_own(&info.pool);
+        view.spaces.iter().filter(move |info| info.backend != Backend::Memory && is_owner(info))
+    }
+
     /// Returns whether a pool belongs to a single space.
     fn is_own(&self, pool: &Arc<Pool>) -> bool {
         pool.budget.is_some() && !self.external.iter().any(|shared| Arc::ptr_eq(shared, pool))
@@ -308,11 +335,6 @@ impl Registry {
             }
         }
     }
-}
-
-/// Returns the limit that is in force under the node's cap.
-fn capped(max_memory: u64, cap: Option<MemoryCap>) -> u64 {
-    cap.and_then(|cap| cap.lowered(max_memory)).unwrap_or(max_memory)
 }
 
 /// Whether a namespace with the config `own` would lose the same records in its own pool as in the node's. Its limits
