@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use ringhold_model::{
     FeatureLevel, NodeId,
-    cluster::{ClusterState, Command, NodeState, StartSettings},
+    cluster::{Command, NodeState, StartSettings},
 };
 
 use crate::{clock_check, propose::propose_own, shared::Shared};
@@ -16,7 +16,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Reports the settings if that is due. Returns false if the caller must retry. The encryption keys must be reported first.
 pub(crate) async fn report(shared: &Shared, node: NodeId) -> bool {
-    if !is_due(shared, &shared.view.state(), node) {
+    if !is_due(shared, node) {
         return true;
     }
     let me = shared.me();
@@ -32,25 +32,24 @@ pub(crate) async fn report(shared: &Shared, node: NodeId) -> bool {
 /// Reports the settings whenever that becomes due after the start: when the feature level rises, and when the removal of a
 /// node lets encryption begin.
 pub(crate) async fn keep_reported(shared: Arc<Shared>) {
-    let mut states = shared.view.subscribe();
+    let mut states = shared.view.subscribe_own();
     let reporting = async {
         loop {
-            let state = Arc::clone(&states.borrow_and_update());
-            match shared.me().node.filter(|node| shared.incarnation().is_some() && is_due(&shared, &state, *node)) {
-                Some(node) => {
-                    report(&shared, node).await;
-                    tokio::time::sleep(PAUSE).await;
-                }
+            let node = shared.me().node.filter(|_| shared.incarnation().is_some());
+            match node {
+                Some(node) if !report(&shared, node).await => tokio::time::sleep(PAUSE).await,
                 // The wait cannot fail, because `shared` holds the sender.
-                None => drop(states.changed().await),
+                _ => drop(states.changed().await),
             }
         }
     };
     shared.cancel.run_until_cancelled(reporting).await;
 }
 
-fn is_due(shared: &Shared, state: &ClusterState, node: NodeId) -> bool {
+fn is_due(shared: &Shared, node: NodeId) -> bool {
+    // A state that was fetched from another node is newer, but lacks the settings.
+    let (level, state) = (shared.view.state().level, shared.view.own_state());
     let is_recorded = state.environment.starts.get(&node).is_some_and(|start| start.boot >= shared.me().boot);
-    let is_member = state.nodes.get(&node).is_some_and(|node| node.state != NodeState::Gone);
-    state.level >= FeatureLevel::NODE_SETTINGS && is_member && (!is_recorded || state.can_begin_encryption())
+    let is_gone = state.nodes.get(&node).is_some_and(|node| node.state == NodeState::Gone);
+    level >= FeatureLevel::NODE_SETTINGS && !is_gone && (!is_recorded || state.can_begin_encryption())
 }

@@ -76,6 +76,12 @@ impl Handle {
         self.shared.view.state()
     }
 
+    /// Returns the newest state that this node has applied itself. It may be older than [`Self::state`], but always has the
+    /// history and the nodes' settings.
+    pub fn own_state(&self) -> Arc<ClusterState> {
+        self.shared.view.own_state()
+    }
+
     /// Keeps the cluster's feature level from rising above `level` while this node is a member. Call it before the node
     /// runs.
     pub fn limit_level(&self, level: FeatureLevel) {

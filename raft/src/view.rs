@@ -31,6 +31,11 @@ impl View {
         self.cell.load_full()
     }
 
+    /// Returns the newest state that this node has applied itself.
+    pub(crate) fn own_state(&self) -> Arc<ClusterState> {
+        Arc::clone(&self.own.borrow())
+    }
+
     /// Returns a receiver that is notified of every newer state.
     pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.changes.subscribe()

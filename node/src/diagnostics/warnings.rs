@@ -94,8 +94,8 @@ impl Warnings {
     /// Returns the warnings about ignored settings and about the disk space for saving, or `None` until the node has
     /// applied its own start. Before that, it may still be replaying outdated configurations from its log.
     fn about_settings(&self, base: &Base) -> Option<Vec<String>> {
-        base.control.incarnation()?;
-        let state = base.control.state();
+        let state = base.control.own_state();
+        base.control.incarnation().filter(|start| start.0 <= state.applied)?;
         let mut warnings = (self.settings)(&state, base.control.node_id()?);
         let bytes = max_memory(&state).max(base.engine().map_or(0, |engine| engine.held().1));
         warnings.extend(self.saved.as_ref().and_then(|saved| saved.space_warning(bytes)));
