@@ -196,9 +196,11 @@ fn nothing_given_means_the_defaults_and_no_warning() {
 }
 
 #[test]
-fn a_memory_limit_whose_unit_was_probably_forgotten_is_warned_of() {
+fn a_memory_limit_whose_unit_was_probably_forgotten_is_refused_as_a_flag() {
+    let mut given = Given::default();
+    given.add_flags(&[("CACHE_MAX_MEMORY", "256".to_owned())].into());
+    assert!(build(&given).is_err_and(|errors| errors.to_string().contains("a size with a unit")));
     let warnings = |size| built(&[("CACHE_MAX_MEMORY", size)]).warnings.concat();
-    assert!(warnings("256").ends_with("write 256MiB"), "{}", warnings("256"));
     assert_eq!(["256mb", "268435456", "0"].map(warnings), ["", "", ""]);
 }
 

@@ -127,7 +127,7 @@ mod tests {
 
     fn initial(settings: &[(&'static str, &str)]) -> InitialSettings {
         let mut given = Given::default();
-        given.add_environment(settings.iter().map(|(name, value)| (name.into(), value.into())));
+        given.add_environment(settings.iter().map(|(name, value)| ((*name).into(), (*value).into())));
         build(&given).unwrap().node.initial
     }
 

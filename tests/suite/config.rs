@@ -62,7 +62,7 @@ async fn the_version_grows_with_every_change() {
         last = version(&answer);
         assert_eq!(version(&api.get("/api/cache/config").await.ok()), last);
     }
-    assert!(version(&api.post("/api/cache/config", &json!({})).await.ok()) > last);
+    assert!(version(&api.post("/api/cache/config", &json!({"max_items": 9})).await.ok()) > last);
     assert_eq!(api.post("/api/cache/config", &json!({"max_items": -1})).await.status, 422);
 }
 

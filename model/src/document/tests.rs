@@ -72,12 +72,12 @@ fn a_document_that_cannot_be_read_gets_its_line_and_cause() {
 
 #[test]
 fn all_mistakes_are_listed_with_advice() {
-    let text = "clutser: {}\nnamespaces:\n  a b: {}\n  shop:\n    default_ttl: 5\n    quota:\n      maxItems: 5\n      max_memory:\n    \
+    let text = "clutser: {}\nnamespaces:\n  a b: {}\n  shop:\n    strategy: lru\n    quota:\n      maxItems: 5\n      max_memory:\n    \
         backends:\n      floppy: {}\n      memory:\n        ttl: 5\n        strategy: lur\n        cleanup_interval: 2d\n        max_items: -1\n";
     let expected = [
         "line 1: there is no \"clutser\" here; did you mean cluster?",
         "line 3: \"a b\" is not valid",
-        "line 5: there is no \"default_ttl\" here; it belongs under namespaces.NAME.backends.BACKEND",
+        "line 5: there is no \"strategy\" here; it belongs under namespaces.NAME.backends.BACKEND",
         "line 7: there is no \"maxItems\" here; did you mean max_items?",
         "line 8: max_memory has no value",
         "line 10: there is no \"floppy\" here; the choices are memory, redis,",

@@ -140,7 +140,7 @@ async fn change(fields: &[Field], body: String, backend: Option<&str>, client: &
     })?;
     print_sources(&response, client);
     // The sentences after the first say what the change does not reach.
-    let message = cell(response.field("message")?);
+    let message = response.field("message").map(cell).unwrap_or_default();
     message.split(". ").skip(1).for_each(|remark| print_note(&format!("{remark}.")));
     Ok(())
 }

@@ -128,7 +128,7 @@ async fn every_route_and_protocol_makes_a_revision_and_a_rollback_keeps_the_item
     let change = &history[6]["changes"][0];
     assert_eq!(
         json!([change["path"], change["before"], change["after"]]),
-        json!(["namespaces.shop.backends.memory.default_ttl", null, 5])
+        json!(["namespaces.shop.default_ttl", null, 5])
     );
     assert_eq!(history[2]["who"], history[0]["who"]);
     assert_eq!(api.get("/api/cluster/settings").await.ok()["settings"]["moves_paused"], true);

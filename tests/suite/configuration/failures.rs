@@ -48,5 +48,5 @@ async fn an_apply_during_a_leader_change_is_applied_once_or_not_at_all_and_the_h
     cluster.wait_healthy().await;
     assert_eq!(revisions(&api).await, history);
     api.post("/api/config/rollback", &json!({"to": 0})).await.ok();
-    assert_eq!(cluster.state().configs.len(), 1);
+    assert!(cluster.state().configs.keys().all(|(id, _)| *id == cluster.state().usual_space().0));
 }

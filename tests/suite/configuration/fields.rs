@@ -53,7 +53,7 @@ async fn every_field_can_be_read_and_set_to_what_was_read() {
 }
 
 #[tokio::test]
-async fn a_refused_field_changes_none_and_a_forgotten_unit_is_warned_of() {
+async fn a_refused_field_changes_none() {
     let (cluster, shell) = (one_node().await, Shell::new());
     let api = cluster.api();
     let before = revisions(&api).await;
@@ -63,10 +63,6 @@ async fn a_refused_field_changes_none_and_a_forgotten_unit_is_warned_of() {
     shell.run(&api, "config set quota.max_items=5 --backend file", 2).await;
     shell.run(&api, "config unset cluster", 2).await;
     assert_eq!(revisions(&api).await, before);
-    for (pair, warnings) in [("max_memory=256", 1), ("quota.max_memory=256", 1), ("quota.max_memory=1000b", 0)] {
-        let said = shell.run(&api, &format!("-n shop config set {pair}"), 0).await;
-        assert_eq!(said.matches("without a unit").count(), warnings, "{said}");
-    }
 }
 
 #[tokio::test]

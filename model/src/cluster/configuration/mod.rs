@@ -337,7 +337,14 @@ impl ClusterState {
     }
 
     fn fingerprint_of(&self, settings: impl Iterator<Item = (Owner<NamespaceId>, Field)>) -> u64 {
-        fingerprint(settings.map(|(owner, field)| self.own_value(owner, field)))
+        self.fingerprint_of_values(settings.map(|(owner, field)| (field, self.own_value(owner, field))))
+    }
+
+    /// Returns the hash by which a command expects fields to have these values. From feature level 8 on, covering fields
+    /// are marked, so that their hash is never taken for that of an older router.
+    pub fn fingerprint_of_values(&self, values: impl Iterator<Item = (Field, Option<u64>)>) -> u64 {
+        let mark = |field: Field| (field.covers_backends() && self.has_covering_fields()).then_some(None);
+        fingerprint(values.flat_map(|(field, value)| mark(field).into_iter().chain([value])))
     }
 
     /// Returns whether these settings have the values that a router has hashed. One at feature level 7 knows no values for

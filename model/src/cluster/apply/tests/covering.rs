@@ -159,6 +159,9 @@ fn a_revision_from_before_the_upgrade_is_rolled_back_exactly() {
 #[test]
 fn exports_from_before_and_after_an_upgrade_change_nothing_and_apply_elsewhere() {
     let mut world = serving(FeatureLevel::V7, CacheConfig { default_ttl: 60, max_memory: 1_000, ..unlimited() });
+    for backend in [Backend::Redis, Backend::Memcached] {
+        world.apply(Command::NoteBackendUse { backend }).unwrap();
+    }
     // Release 0.6.0 wrote such a size without its unit.
     let old = export(&world.state, Format::Yaml).replace("1000B", "1000");
     raise(&mut world, FeatureLevel::V8);

@@ -122,6 +122,7 @@ fn assert_configuration_changes_nothing_else(mut before: ClusterState) {
     expected.namespaces.get_mut(&default).unwrap().quota.max_items = 5;
     let space = (default, Backend::File);
     expected.configs.insert(space, after.configs[&space].clone());
+    expected.own_fields.insert(space, after.own_fields[&space].clone());
 
     assert_eq!(after, expected);
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ringhold_model::{
     FeatureLevel,
-    cluster::{ClusterState, Command, Difference, Field, Owner, Purpose, Rejection, differences, fingerprint},
+    cluster::{ClusterState, Command, Difference, Field, Owner, Purpose, Rejection, Setting, differences},
     config::Backend,
     document::{Document, Mistake},
     key::{DEFAULT_NAMESPACE, NAMESPACES_MAX},
@@ -59,7 +59,7 @@ impl Request {
         let (view, revision) = (now.clone(), history.current);
         let (proposal, then) = in_background(move || {
             let proposal = Proposal::new(self, &view.state);
-            proposal.check_pin(&history)?;
+            proposal.check_pin(&view.state, &history)?;
             proposal.preview(&view.state).map(|then| (proposal, then))
         })
         .await??;
@@ -84,7 +84,7 @@ impl Proposal {
     }
 
     /// Rejects the request if it would make a change that the caller's earlier diff did not show.
-    fn check_pin(&self, history: &HistoryReply) -> Result<(), ApiError> {
+    fn check_pin(&self, state: &ClusterState, history: &HistoryReply) -> Result<(), ApiError> {
         let Some(pinned) = self.request.pinned.filter(|pinned| *pinned != history.current) else { return Ok(()) };
         let refused = |why| {
             ApiError::Outdated(format!("{why}; the current revision is {}. Nothing was changed", history.current))
@@ -92,7 +92,16 @@ impl Proposal {
         let past = history.past.as_ref().ok_or_else(|| refused(format!("The history has no revision {pinned}")))?;
         let shown = differences(&past.configuration, &self.request.document.desired, self.request.prune);
         let shown: BTreeMap<_, _> = shown.iter().map(|change| (&change.setting, change.before)).collect();
-        let outdated = self.changes.iter().filter(|change| shown.get(&change.setting) != Some(&change.before));
+        // A backend's own value would also replace what someone has since set for its whole namespace.
+        let current = state.configuration();
+        let is_covered_anew = |Setting { owner, field }: &Setting| {
+            let whole = owner.namespace().map(|name| Setting { owner: Owner::Namespace(name.clone()), field: *field });
+            whole.is_some_and(|whole| past.configuration.get(&whole) != current.get(&whole))
+        };
+        let outdated = self
+            .changes
+            .iter()
+            .filter(|change| shown.get(&change.setting) != Some(&change.before) || is_covered_anew(&change.setting));
         let names: Vec<_> = outdated.take(OUTDATED_SHOWN).map(|change| change.setting.to_string()).collect();
         if names.is_empty() {
             Ok(())
@@ -104,7 +113,9 @@ impl Proposal {
     fn command(&self, state: &ClusterState) -> Command {
         Command::Configure {
             edits: state.edits(&self.changes),
-            expected: Some(fingerprint(self.changes.iter().map(|change| change.before))),
+            expected: Some(
+                state.fingerprint_of_values(self.changes.iter().map(|change| (change.setting.field, change.before))),
+            ),
             purpose: self.request.purpose,
             message: self.request.message.clone(),
         }
