@@ -1,6 +1,5 @@
 # Three nodes, two routers and a balancer. The API is on port 8000. Set RINGHOLD_REDIS_PORT=6379 to serve Redis clients, too.
-#
-# WARNING: everyone who reaches these ports may do everything, unless you run the first command or set up authentication yourself.
+# Without authentication, the ports are published only on loopback.
 #
 #   deploy/cluster secure                                                      # authentication, TLS and persistence, in .env and secrets/
 #   docker compose -f docker-compose.cluster.yml up -d --build --wait          # docker-compose (v1): without --wait
@@ -268,16 +267,14 @@ services:
   router-2: *router
 
   balancer:
-    # Compose has no conditional ports, so the path makes the choice: it resolves to deploy/compose/redis/balancer.yml, which publishes
-    # the Redis port, if RINGHOLD_REDIS_PORT is set, and to deploy/compose/balancer.yml if it is not.
+    # The published ports depend on authentication and on RINGHOLD_REDIS_PORT.
     extends:
-      file: deploy/compose/redis/${RINGHOLD_REDIS_PORT:-.}/../balancer.yml
-      service: balancer
+      file: deploy/compose/authentication.yml
+      service: CACHE_AUTH_ENABLED-${CACHE_AUTH_ENABLED:-false}
     image: ${HAPROXY_IMAGE:-haproxy:2.8}
     restart: unless-stopped
     logging: *logging
     networks: [ringhold]
-    ports: ["${RINGHOLD_PORT:-8000}:8000"]
     # HAPROXY_CERTS names a folder with tls.crt and tls.key, and turns on TLS. The default only fills the place of that folder.
     environment:
       HAPROXY_CERTS: ${HAPROXY_CERTS:-}
@@ -329,7 +326,7 @@ services:
     profiles: [watch]
     restart: unless-stopped
     logging: *logging
-    networks: [ringhold]
+    networks: [ringhold, loopback]
     ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
     environment:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-ringhold}
@@ -340,6 +337,11 @@ services:
 
 networks:
   ringhold: {}
+  # The ports of its members are published on loopback, unless they name an address. Docker publishes them through the network whose name
+  # sorts first.
+  loopback:
+    driver_opts:
+      com.docker.network.bridge.host_binding_ipv4: 127.0.0.1
 
 volumes:
   node-1: {}

@@ -1,4 +1,6 @@
-# docker-compose.cluster.yml extends this service while RINGHOLD_REDIS_PORT is not set. It adds nothing: only the API is published.
+# authentication.yml extends these services while RINGHOLD_REDIS_PORT is not set. They add nothing: only the API is published.
 services:
-  balancer:
+  local:
+    environment: {}
+  public:
     environment: {}

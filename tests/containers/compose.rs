@@ -181,8 +181,10 @@ impl Project {
 
     /// Returns the IP address of a service that has a single container.
     fn ip(&self, service: &str) -> Option<IpAddr> {
-        let of = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-        engine::docker(&["inspect", "--format", of, self.containers(service).first()?]).trim().parse().ok()
+        let of = "{{range .NetworkSettings.Networks}}{{.IPAddress}} {{end}}";
+        let addresses = engine::docker(&["inspect", "--format", of, self.containers(service).first()?]);
+        // The network that all services share sorts last.
+        addresses.split_whitespace().last()?.parse().ok()
     }
 
     /// Returns an RPC client for the node of the given service.

@@ -127,9 +127,10 @@ async fn routers_see_the_address_that_the_balancer_saw_whatever_the_client_claim
     let project = Project::up_with(&[("RINGHOLD_TRUSTED_PROXIES", "balancer")]).await;
     let api = project.api();
     seen::wait_formed(&api, 3).await;
-    // Connections to a published port on loopback come from the network's gateway.
-    let format = "{{range .NetworkSettings.Networks}}{{.Gateway}}{{end}}";
+    // Connections to a published port on loopback come from the gateway of the balancer's first network.
+    let format = "{{range .NetworkSettings.Networks}}{{.Gateway}} {{end}}";
     let gateway = engine::docker(&["inspect", "--format", format, &project.containers("balancer")[0]]);
+    let gateway = gateway.split_whitespace().next().expect("it has a network");
     // The routers resolve the balancer's name in the background, and it starts after them.
     let ttl = Cell::new(0);
     wait::until("the history to show the client's address", async || {
@@ -138,7 +139,7 @@ async fn routers_see_the_address_that_the_balancer_saw_whatever_the_client_claim
         api.send(change.header("X-Forwarded-For", "192.0.2.7")).await.ok();
         let who = api.get("/api/config/history").await.ok()["revisions"][0]["who"].to_string();
         assert!(!who.contains("192.0.2.7"), "{who}");
-        who.contains(gateway.trim()).then_some(())
+        who.contains(gateway).then_some(())
     })
     .await;
 }

@@ -65,6 +65,27 @@ class Files(Project):
             self.assertIn("grafana", services)
             self.assertEqual([name for name, one in services.items() if "max-size" not in one.get("logging", {}).get("options", {})], [])
 
+    def published(self, settings: str) -> list[str]:
+        """Returns the host addresses of the API and of the Redis port. A port without one gets that of the balancer's networks."""
+        self.prepare(f"RINGHOLD_REDIS_PORT=6379\n{settings}")
+        balancer, addresses = self.services()["balancer"], {}
+        default = "127.0.0.1" if "loopback" in balancer["networks"] else "0.0.0.0"
+        for port in balancer["ports"]:
+            if isinstance(port, str):
+                address, _, target = port.removesuffix("/tcp").split(":")
+                port = {"host_ip": address, "target": int(target)}
+            addresses[port["target"]] = port.get("host_ip", default)
+        return [addresses[8000], addresses[6379]]
+
+    def test_without_authentication_the_ports_are_on_loopback_unless_they_name_an_address(self) -> None:
+        for settings in ("", "CACHE_AUTH_ENABLED=false", "CACHE_AUTH_ENABLED=0", "cache_auth_enabled=true", "RINGHOLD_PORT=9000"):
+            self.assertEqual(self.published(settings), ["127.0.0.1", "127.0.0.1"], settings)
+        self.assertEqual(self.published("RINGHOLD_PORT=0.0.0.0:9000\nRINGHOLD_REDIS_BIND=192.0.2.1"), ["0.0.0.0", "192.0.2.1"])
+
+    def test_with_authentication_the_ports_are_on_all_addresses(self) -> None:
+        for settings in ("CACHE_AUTH_ENABLED=true", "CACHE_AUTH_ENABLED=Yes\nRINGHOLD_PORT=9000"):
+            self.assertEqual(self.published(settings), ["0.0.0.0", "0.0.0.0"], settings)
+
     def test_an_override_file_can_choose_another_logging_driver(self) -> None:
         self.prepare(override="{router-1: {logging: {driver: journald}}}")
         self.assertEqual(self.services()["router-1"]["logging"], {"driver": "journald"})

@@ -1,7 +1,10 @@
-# docker-compose.cluster.yml extends this service while RINGHOLD_REDIS_PORT is set. It publishes the balancer's Redis port.
+# ../authentication.yml extends these services while RINGHOLD_REDIS_PORT is set. They publish the balancer's Redis port.
 services:
-  balancer:
+  local:
     # Turns on the TCP frontend in deploy/haproxy/haproxy.cfg.
-    environment:
+    environment: &redis
       RINGHOLD_REDIS_PORT: ${RINGHOLD_REDIS_PORT}
+    ports: ["${RINGHOLD_REDIS_BIND:-127.0.0.1}:${RINGHOLD_REDIS_PORT}:6379"]
+  public:
+    environment: *redis
     ports: ["${RINGHOLD_REDIS_BIND:-0.0.0.0}:${RINGHOLD_REDIS_PORT}:6379"]
