@@ -28,14 +28,15 @@ def check_closed(file: Path) -> None:
 
 
 def check_open(file: Path, service_port: int, clients: dict[str, str] | None = None) -> None:
-    """Checks that the service's port leads to the Redis listener, for the pods with the labels `clients` or for everyone."""
+    """Checks that the service's port leads to the Redis listener, for the pods with the labels `clients` or the own namespace."""
     routers = load(file)
     container = routers["Deployment"]["template"]["spec"]["containers"][0]
     target = {port["port"]: port["targetPort"] for port in routers["Service"]["ports"]}[service_port]
     listener = {port["name"]: port["containerPort"] for port in container["ports"]}[target]
     assert {"name": "RINGHOLD_REDIS_PORT", "value": str(listener)} in container["env"], file
     [rule] = [rule for rule in routers["NetworkPolicy"]["ingress"] if {"port": listener} in rule["ports"]]
-    assert rule.get("from") == (clients and [{"namespaceSelector": {}, "podSelector": {"matchLabels": clients}}]), file
+    admitted = {"namespaceSelector": {}, "podSelector": {"matchLabels": clients}} if clients else {"podSelector": {}}
+    assert rule["from"] == [admitted], file
 
 
 if __name__ == "__main__":

@@ -50,8 +50,14 @@ spec:
       app.kubernetes.io/component: router
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 8000}]
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+      ports: [{port: 8000}]
 #redis     - ports: [{port: 6379}]
+#redis       from: [{podSelector: {}}]
 ---
 # Source: ringhold/templates/disruption.yaml
 # One node at a time: the next may go when the one before is ready, which it is only with all of its copies.
@@ -267,7 +273,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
   annotations:
-    checksum/pod: efe85e6d042513853dd3daa3140eb31cb27b53954a562193458abc6817324176
+    checksum/pod: b1f9d1f7f08e4fcb9e426b00451a46199eb0f9a60a072ecd23d6f62fc77a1bc8
     ringhold/chart: ringhold
 spec:
   serviceName: ringhold-node

@@ -59,6 +59,8 @@ def pods(objects: Objects) -> list[tuple[str, Object]]:
 
 def fixed_parts(one: Object) -> list[Any]:
     """Returns what an upgrade must not change: Kubernetes would refuse it, or the old pods would no longer be selected."""
+    if one["kind"] == "NetworkPolicy":
+        return [one["spec"]["podSelector"]]
     return find(one, "selector", "podSelector", "labelSelector", "volumeClaimTemplates", "serviceName", "podManagementPolicy")
 
 
@@ -190,6 +192,20 @@ class Chart(unittest.TestCase):
                 self.assertEqual(selected, [workload])
             self.assertIn(f"{name}-node-0.{name}-node.default.svc", str(objects["Deployment", f"{name}-router"]))
             self.assertIn(f"http://{name}:8000", find(objects["Job", f"{name}-config"], "value"))
+
+    def test_without_authentication_only_the_own_namespace_and_monitoring_are_admitted(self) -> None:
+        def admitted(values: Object) -> list[Any]:
+            policy = render(values | {"redis": {"enabled": True}})["NetworkPolicy", "shop-router"]
+            return [rule.get("from") for rule in policy["spec"]["ingress"]]
+
+        own: Object = {"podSelector": {}}
+        monitoring = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}
+        for settings in ({}, {"CACHE_AUTH_ENABLED": "false"}):
+            self.assertEqual(admitted({"settings": settings}), [[own, monitoring], [own]])
+        self.assertEqual(admitted({"existingSecret": "access"}), [None, None])
+        self.assertEqual(admitted({"settings": {"CACHE_AUTH_ENABLED": "True"}}), [None, None])
+        for peers in admitted({"networkPolicy": {"clients": {"app": "shop"}}}):
+            self.assertIn({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": "shop"}}}, peers)
 
     def test_only_nodes_and_routers_get_the_cluster_secret(self) -> None:
         for extra, key in (({}, "RINGHOLD_CLUSTER_SECRET"), ({"clusterSecretKey": "password"}, "password")):

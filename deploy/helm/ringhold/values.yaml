@@ -167,7 +167,8 @@ internalTls:
 # Lets only the pods of this release reach the nodes' internal port, which without internalTls trusts everyone.
 networkPolicy:
   enabled: true
-  # Pods that may call the API, by label, in any namespace; empty: everyone.
+  # Pods that may call the API, by label, in any namespace. If it is empty, everyone may with existingSecret or with CACHE_AUTH_ENABLED in
+  # `settings`, and otherwise only this namespace and monitoring.
   clients: {}
   # Namespaces that may read metrics, by label; empty: the namespace `monitoring`.
   monitoring: {}

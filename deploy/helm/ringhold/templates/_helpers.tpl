@@ -138,6 +138,12 @@ capabilities: {drop: [ALL]}
 {{- toJson $settings }}
 {{- end -}}
 
+{{- /* Not empty if the settings turn authentication on, or if existingSecret may do so. */ -}}
+{{- define "ringhold.mayAuthenticate" -}}
+{{- $switch := get (.Values.settings | default dict) "CACHE_AUTH_ENABLED" | toString | lower }}
+{{- if or .Values.existingSecret (has $switch (list "true" "1" "yes" "on")) }}true{{ end }}
+{{- end -}}
+
 {{- define "ringhold.envFrom" -}}
 - configMapRef: {name: {{ include "ringhold.name" . }}}
 {{- if .Values.existingSecret }}

@@ -48,8 +48,15 @@ spec:
             matchLabels:
               {{- include "ringhold.monitoringLabels" . | nindent 14 }}
       ports: [{port: 8000}]
-    {{- else }}
+    {{- else if include "ringhold.mayAuthenticate" . }}
     - ports: [{port: 8000}]
+    {{- else }}
+    - from:
+        - podSelector: {}
+        - namespaceSelector:
+            matchLabels:
+              {{- include "ringhold.monitoringLabels" . | nindent 14 }}
+      ports: [{port: 8000}]
     {{- end }}
     {{- if include "ringhold.redisPort" . }}
     - ports: [{port: 6379}]
@@ -59,6 +66,10 @@ spec:
           podSelector:
             matchLabels:
               {{- toYaml . | nindent 14 }}
+      {{- else }}
+      {{- if not (include "ringhold.mayAuthenticate" .) }}
+      from: [{podSelector: {}}]
+      {{- end }}
       {{- end }}
     {{- end }}
 {{- end }}
