@@ -60,6 +60,26 @@ async fn browsers_call_a_router_on_loopback_by_its_own_names_only() {
 }
 
 #[tokio::test]
+async fn a_router_on_all_addresses_refuses_foreign_pages_and_serves_other_clients_under_any_name() {
+    let router = |router: &mut ringhold_router::Options| router.address.set_ip([0, 0, 0, 0].into());
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    let address = SocketAddr::from(([127, 0, 0, 1], cluster.router_address().port()));
+    for (headers, expected) in [
+        (BROWSER.to_owned(), 403),
+        ("Origin: http://cache:8000\r\n".to_owned(), 403),
+        (format!("Origin: http://localhost:3000\r\n{BROWSER}"), 200),
+        ("User-Agent: node\r\nSec-Fetch-Mode: cors\r\nAccept-Language: *\r\n".to_owned(), 200),
+    ] {
+        for line in
+            ["GET /api/cache/export HTTP/1.1", "GET /api/cache/get/k HTTP/1.1", "POST /api/cache/incr/n HTTP/1.1"]
+        {
+            let response = ask(address, line, &format!("Host: cache:8000\r\n{headers}")).await;
+            assert_eq!(status(&response), expected, "{line} {headers}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn names_may_be_listed_and_then_hold_where_others_listen_too() {
     let router = |router: &mut ringhold_router::Options| {
         router.address.set_ip([0, 0, 0, 0].into());

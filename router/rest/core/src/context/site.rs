@@ -20,13 +20,9 @@ const SHOWN_MAX: usize = 100;
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const X_REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-/// Headers that only browsers send, and that a page's scripts cannot remove.
-const BROWSER_HEADERS: [HeaderName; 4] = [
-    header::ORIGIN,
-    SEC_FETCH_SITE,
-    HeaderName::from_static("sec-fetch-mode"),
-    HeaderName::from_static("sec-fetch-dest"),
-];
+/// Headers that only browsers send, and that a page's scripts cannot remove. `Sec-Fetch-Mode` is not among them, because
+/// Node's `fetch` sends it too.
+const BROWSER_HEADERS: [HeaderName; 3] = [header::ORIGIN, SEC_FETCH_SITE, HeaderName::from_static("sec-fetch-dest")];
 
 /// Rejects a request whose `Host` header is invalid or repeated, or is missing in HTTP/1.1 (RFC 9112, section 3.2).
 pub fn check_host_field(request: &Request) -> Result<(), ApiError> {
@@ -43,11 +39,15 @@ pub fn check_host_field(request: &Request) -> Result<(), ApiError> {
 /// Rejects a request for a host name that does not belong to this router.
 ///
 /// With `strict_hosts`, the check applies to all clients. Otherwise it applies only to browsers, and only if allowed
-/// hosts are configured or the router listens on loopback without authentication.
+/// hosts are configured or authentication is off.
 pub(super) fn check_host(api: &ApiState, target: Option<&Authority>, headers: &HeaderMap) -> Result<(), ApiError> {
     let options = api.options();
-    let is_open = !api.shared.admission.is_on && options.address.ip().is_loopback();
-    if !is_open && !options.strict_hosts && options.allowed_hosts.is_empty() {
+    // A page that the operator has listed by name is not foreign, and no other page can send its origin.
+    let is_listed_page = || {
+        let origin = headers.get(header::ORIGIN).filter(|origin| *origin != "*");
+        origin.is_some_and(|origin| options.allowed_origins.iter().any(|site| origin == site))
+    };
+    if !options.strict_hosts && options.allowed_hosts.is_empty() && (api.shared.admission.is_on || is_listed_page()) {
         return Ok(());
     }
     // A host in the request target takes precedence over the `Host` header (RFC 9112, section 3.2.2).
@@ -84,8 +84,10 @@ fn is_known(host: &str, allowed: &[String]) -> bool {
 }
 
 fn is_browser(headers: &HeaderMap) -> bool {
+    // A page's GET to its own site over plain HTTP has none of these headers. PowerShell's agent begins like a browser's.
+    let agent = headers.get(header::USER_AGENT).map(|agent| String::from_utf8_lossy(agent.as_bytes()));
     BROWSER_HEADERS.iter().any(|name| headers.contains_key(name))
-        || headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla"))
+        || agent.is_some_and(|agent| agent.starts_with("Mozilla") && !agent.contains("PowerShell/"))
 }
 
 /// Rejects a state-changing request from a web page whose origin is neither this router nor in `ALLOWED_ORIGINS`.
@@ -205,12 +207,17 @@ mod tests {
         for header in [
             ("origin", "null"),
             ("sec-fetch-site", "none"),
-            ("sec-fetch-mode", "cors"),
+            ("sec-fetch-dest", "empty"),
             ("user-agent", "Mozilla/5.0 (X11; Linux x86_64)"),
         ] {
             assert!(is_browser(&headers(&[("host", "x"), header])), "{header:?}");
         }
-        for header in [("user-agent", "curl/8.5.0"), ("user-agent", "python-requests/2.32"), ("accept", "*/*")] {
+        for header in [
+            ("user-agent", "curl/8.5.0"),
+            ("user-agent", "python-requests/2.32"),
+            ("sec-fetch-mode", "cors"),
+            ("user-agent", "Mozilla/5.0 (Linux; en-US) PowerShell/7.4.1"),
+        ] {
             assert!(!is_browser(&headers(&[("host", "x"), header])), "{header:?}");
         }
     }
