@@ -106,7 +106,8 @@ impl Router {
         if options.nodes.is_empty() {
             return Err(BuildError::NoNodes);
         }
-        let tls = options.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new);
+        let view = ViewCell::in_zone(&options.zone);
+        let tls = options.tls.as_ref().map(|files| Tls::load(files, &view)).transpose()?.map(Arc::new);
         options.workers = options.workers.max(1);
         let mut listeners: Vec<Listeners> = (0..options.workers).map(|_| Listeners::default()).collect();
         let address = bind(&mut listeners, options.address, options.is_localhost, |all| &mut all.rest)?;
@@ -114,7 +115,6 @@ impl Router {
         let redis_address = options.redis.map(bind_redis).transpose()?;
         // If the system has chosen the port, the router is still named after it.
         options.address.set_port(address.port());
-        let view = ViewCell::in_zone(&options.zone);
         Ok(Self {
             options,
             listeners,

@@ -6,7 +6,8 @@ use rcgen::{CertifiedKey, generate_simple_self_signed};
 use reqwest::{Certificate, Client, Identity};
 use ringhold_harness::{
     client::{self, Api},
-    process::{Process, command},
+    clock::Clock,
+    process::{Process, command, free_address},
     wait,
 };
 use tempfile::TempDir;
@@ -125,6 +126,29 @@ async fn with_an_authority_of_clients_strangers_are_not_greeted() {
     assert!(!is_ready(&server.client(None), &url).await, "no certificate");
     assert!(!is_ready(&server.client(Some(&server)), &url).await, "one of another authority");
     assert_eq!(dev.terminate().code(), Some(0));
+}
+
+#[tokio::test]
+async fn a_client_certificate_expires_by_the_agreed_time() {
+    let fleet = crate::warm_restart::start(1, &[]).await;
+    let (folder, server) = (fleet.folder(), identity());
+    server.write(folder);
+    let [expired, valid] = [-600, 600].map(|seconds| {
+        let (key, mut params) = (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::default());
+        params.not_after = time::OffsetDateTime::now_utc() + time::Duration::seconds(seconds);
+        params.distinguished_name.push(rcgen::DnType::CommonName, format!("client {seconds}"));
+        Identified { certificate: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
+    });
+    fs::write(folder.join("clients.pem"), format!("{}{}", expired.certificate, valid.certificate)).unwrap();
+    let clock = Clock::ahead(&folder.join("clock"), -3_600).environment();
+    let mut environment: Vec<_> = clock.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    environment.extend(FILES.into_iter().chain([("TLS_CLIENT_CA_FILE", "clients.pem")]));
+    let port = free_address().port().to_string();
+    let arguments = ["router", "--port", &port, "--nodes", &fleet.address(0)];
+    let _router = Process::start_with("slow", folder, &arguments, &environment);
+    let (known, url) = (server.client(Some(&valid)), format!("https://localhost:{port}"));
+    wait::until("the router", async || is_ready(&known, &url).await.then_some(())).await;
+    assert!(!is_ready(&server.client(Some(&expired)), &url).await);
 }
 
 #[tokio::test]

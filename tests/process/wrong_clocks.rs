@@ -1,6 +1,12 @@
 //! Tests of nodes whose wall clocks are wrong.
 
-use ringhold_harness::{clock::Clock, fleet::Fleet, wait};
+use ringhold_harness::{
+    clock::Clock,
+    fleet::Fleet,
+    issuer::{Signer, in_seconds},
+    resp::Client,
+    wait,
+};
 use serde_json::json;
 
 use crate::warm_restart::{resume, start, store};
@@ -90,5 +96,37 @@ async fn a_router_with_a_wrong_clock_imports_and_exports_with_the_right_ttls() {
         api.post("/api/cache/invalidate", &json!({"pattern": "k*"})).await.ok();
         importer.post("/api/cache/import", &export).await.ok();
         assert_ttls(&fleet, "memory").await;
+    }
+}
+
+#[tokio::test]
+async fn credentials_expire_by_the_agreed_time_at_routers_with_slow_and_fast_clocks() {
+    const BOOTSTRAP: &str = "7d0c5e91b3a84f62c7e5";
+    let (mut fleet, signer) = (start(1, &[]).await, Signer::p256("a"));
+    let keys = fleet.folder().join("keys.json").display().to_string();
+    std::fs::write(&keys, json!({"keys": [signer.jwk()]}).to_string()).unwrap();
+    let token = |seconds| {
+        signer.token(&json!({"iss": "idp", "aud": "cache", "sub": "a", "scope": "read", "exp": in_seconds(seconds)}))
+    };
+    for ahead_s in [-3_600, 3_600] {
+        let clock = Clock::ahead(&fleet.folder().join(format!("clock{ahead_s}")), ahead_s).environment();
+        let mut settings: Vec<_> = clock.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        settings.extend([("CACHE_AUTH_ENABLED", "true"), ("CACHE_API_KEY", BOOTSTRAP), ("RINGHOLD_REDIS_PORT", "0")]);
+        settings.extend([("CACHE_JWT_JWKS", &*keys), ("CACHE_JWT_ISSUER", "idp"), ("CACHE_JWT_AUDIENCE", "cache")]);
+        let number = fleet.add_router(&[], &settings).await;
+        let status = async |credential: &str| fleet.api_of(number).with_key(credential).get("/api/whoami").await.status;
+        wait::until("the router", async || {
+            (status("").await == 401 && fleet.api_of(number).get("/readyz").await.status == 200).then_some(())
+        })
+        .await;
+        assert_eq!([status(&token(-60)).await, status(&token(60)).await], [401, 200], "{ahead_s}");
+
+        let wanted = json!({"name": format!("job{number}"), "scopes": ["read"], "expires_in": 4});
+        let created = fleet.api_of(number).with_key(BOOTSTRAP).post("/api/keys", &wanted).await.json();
+        let key = created["api_key"].as_str().unwrap();
+        let mut redis = Client::connect(fleet.routers()[number].redis()).await;
+        assert!(redis.call(&format!("AUTH {key}")).await.contains("OK"), "{ahead_s}");
+        wait::until("the key to expire", async || (status(key).await == 401).then_some(())).await;
+        assert!(redis.call("GET k").await.contains("NOAUTH"), "{ahead_s}");
     }
 }

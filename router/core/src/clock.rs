@@ -5,12 +5,14 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use ringhold_model::wire::Method;
+use ringhold_rpc::{Caller, Deadline};
 use tokio::time::Instant;
 
 /// The router's own clock counts while it is at most this many milliseconds from the nodes' time.
 const TOLERANCE_MS: u64 = 2_000;
 /// A response that took longer tells the time too roughly.
-pub(crate) const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the wall-clock time in milliseconds since the Unix epoch.
 #[inline]
@@ -40,8 +42,20 @@ impl ClusterClock {
         if offset_ms == 0 || agreed_ms.abs_diff(own_ms) <= TOLERANCE_MS { own_ms } else { agreed_ms }
     }
 
+    /// Returns whether a node has told its time.
+    pub(crate) fn is_known(&self) -> bool {
+        self.offset_ms.load(Relaxed) != 0
+    }
+
+    /// Asks a node for the agreed time, and returns whether it has responded.
+    pub(crate) async fn ask(&self, node: &Caller) -> bool {
+        let sent = Instant::now();
+        let response = node.call_typed(Method::AgreedTime, &(), Deadline::after(ROUND_TRIP_MAX)).await;
+        response.map(|time_ms| self.set(time_ms, sent)).is_ok()
+    }
+
     /// Records a node's response to a request for the time that was `sent` then.
-    pub(crate) fn set(&self, time_ms: u64, sent: Instant) {
+    fn set(&self, time_ms: u64, sent: Instant) {
         let round_trip = sent.elapsed();
         if round_trip <= ROUND_TRIP_MAX {
             let since_origin = sent + round_trip / 2 - self.origin;

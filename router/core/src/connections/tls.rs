@@ -1,16 +1,18 @@
 //! TLS for client connections. The certificate files are reloaded while the router runs: new connections use a new
 //! certificate, and open connections keep theirs.
 
-use std::{io, path::PathBuf, sync::Arc};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 pub use ringhold_rpc::tls::Fault as TlsFault;
 use ringhold_rpc::tls::{Followed, PemFile};
 use tokio::net::TcpStream;
 use tokio_rustls::{
     TlsAcceptor,
-    rustls::{ServerConfig, server::WebPkiClientVerifier},
+    rustls::{ServerConfig, pki_types::UnixTime, server::WebPkiClientVerifier, time_provider::TimeProvider},
     server::TlsStream,
 };
+
+use crate::view::ViewCell;
 
 /// The paths of the TLS files for client connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,12 +30,12 @@ pub struct TlsFiles {
 pub struct Tls(Followed<ServerConfig>);
 
 impl Tls {
-    /// Loads the certificate, the key and the client authorities.
-    pub fn load(files: &TlsFiles) -> Result<Self, TlsFault> {
+    /// Loads the certificate, the key and the client authorities. Clients' certificates expire by the agreed time of `view`.
+    pub fn load(files: &TlsFiles, view: &ViewCell) -> Result<Self, TlsFault> {
         let TlsFiles { certificate, key, client_ca } = files.clone();
         let watched = [Some(certificate), Some(key), client_ca].into_iter().flatten().collect();
-        let files = files.clone();
-        Ok(Self(Followed::load("the API", watched, move || config(&files))?))
+        let (files, time) = (files.clone(), Arc::new(AgreedTime(view.clone())));
+        Ok(Self(Followed::load("the API", watched, move || config(&files, time.clone()))?))
     }
 
     /// Performs the TLS handshake with a client.
@@ -48,11 +50,20 @@ impl Tls {
     }
 }
 
-fn config(files: &TlsFiles) -> Result<ServerConfig, TlsFault> {
+#[derive(Debug)]
+struct AgreedTime(ViewCell);
+
+impl TimeProvider for AgreedTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.agreed_ms())))
+    }
+}
+
+fn config(files: &TlsFiles, time: Arc<AgreedTime>) -> Result<ServerConfig, TlsFault> {
     let chain = PemFile { setting: "TLS_CERT_FILE", path: &files.certificate }.certificates()?;
     let key = PemFile { setting: "TLS_KEY_FILE", path: &files.key }.private_key()?;
     let provider = Arc::new(ringhold_rpc::tls::crypto_provider());
-    let builder = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
+    let builder = ServerConfig::builder_with_details(provider.clone(), time).with_safe_default_protocol_versions();
     let builder = builder.map_err(TlsFault::unfit)?;
     let builder = match &files.client_ca {
         None => builder.with_no_client_auth(),

@@ -72,11 +72,12 @@ impl Caller {
         }
     }
 
-    /// Returns whether the credential has been revoked or has expired since it was accepted.
-    pub(crate) fn has_lapsed(&self, keys: &Keys) -> bool {
+    /// Returns whether the credential has been revoked or has expired since it was accepted. `now_ms` tells the
+    /// agreed time.
+    pub(crate) fn has_lapsed(&self, keys: &Keys, now_ms: impl FnOnce() -> u64) -> bool {
         match &self.identity {
-            Identity::Holder(_, _, Some((id, hash))) => !keys.accepts(*id, hash, wall_ms()),
-            Identity::Holder(grant, Some(ends_at_ms), None) => wall_ms() >= *ends_at_ms || grant.is_withdrawn(),
+            Identity::Holder(_, _, Some((id, hash))) => !keys.accepts(*id, hash, now_ms()),
+            Identity::Holder(grant, Some(ends_at_ms), None) => now_ms() >= *ends_at_ms || grant.is_withdrawn(),
             _ => false,
         }
     }

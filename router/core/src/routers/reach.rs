@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
     FeatureLevel, NodeId,
-    wire::{Channel, Method, ProbeReply, RouterReach, decode},
+    wire::{Channel, ProbeReply, RouterReach, decode},
 };
-use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline, Probes, Ticks};
+use ringhold_rpc::{Caller, Callers, CallersOptions, Probes, Ticks};
 
-use crate::{clock::ROUND_TRIP_MAX, shared::Shared};
+use crate::shared::Shared;
 
 /// The number of consecutive rounds in which the nodes must agree. Routers notice a node's crash or return in different
 /// rounds, and a router with a better claim must be seen by the others before it takes their place.
@@ -58,7 +58,6 @@ pub async fn probe_nodes(shared: &Shared, callers: Callers) {
 
 /// Asks a node for the agreed time, and returns whether it has responded.
 async fn ask_time(shared: &Shared, node: Option<&Caller>) -> bool {
-    let (Some(node), sent) = (node, tokio::time::Instant::now()) else { return false };
-    let response = node.call_typed(Method::AgreedTime, &(), Deadline::after(ROUND_TRIP_MAX)).await;
-    response.map(|time_ms| shared.view.clock.set(time_ms, sent)).is_ok()
+    let Some(node) = node else { return false };
+    shared.view.clock.ask(node).await
 }

@@ -7,7 +7,7 @@ use ringhold_model::cluster::{AccessCommand, Command};
 use ringhold_rpc::Deadline;
 
 use crate::{
-    cache::{Cache, Caller, Failure, Reason, wall_ms},
+    cache::{Cache, Caller, Failure, Reason},
     identity::{Identity, secret::id_in},
 };
 
@@ -28,14 +28,19 @@ impl Cache {
             return Caller::anyone(address);
         }
         let Some(text) = credential else { return Caller::new(address, Identity::Unknown) };
-        let recognise = || self.admission.recognise(&self.dispatcher.view.load().keys, text, wall_ms());
+        let view = &self.dispatcher.view;
+        let recognise = || self.admission.recognise(&view.load().keys, text, view.agreed_ms());
+        // The agreed time comes with the first view, and a token's expiry cannot be judged without it.
+        if !view.clock.is_known() && view.load().index() == 0 && text.contains('.') {
+            self.refresh_keys().await;
+        }
         let mut identity = recognise();
         if matches!(identity, Identity::Unknown) {
             identity = if id_in(text).is_some() {
                 self.refresh_keys().await;
                 recognise()
             } else {
-                Box::pin(self.admission.tokens.find_at_provider(text, address)).await
+                Box::pin(self.admission.tokens.find_at_provider(text, address, &view.clock)).await
             };
         }
         Caller::new(address, identity)
@@ -44,7 +49,8 @@ impl Cache {
     /// Rejects a caller whose credential has been revoked or has expired since it was identified.
     #[inline]
     pub fn confirm(&self, caller: &Caller) -> Result<(), Failure> {
-        match caller.grant().is_some() && caller.has_lapsed(&self.dispatcher.view.load().keys) {
+        let view = &self.dispatcher.view;
+        match caller.grant().is_some() && caller.has_lapsed(&view.load().keys, || view.agreed_ms()) {
             true => Err(Failure::not_applied(Reason::UnknownCaller)),
             false => Ok(()),
         }

@@ -19,7 +19,7 @@ use super::{
     verified::{Verified, VerifiedTokens},
 };
 use crate::{
-    clock::wall_ms,
+    clock::ClusterClock,
     identity::{Identity, Secret, TokenRefusal, secret},
 };
 
@@ -104,7 +104,7 @@ impl Tokens {
 
     /// Identifies the holder of a token that [`Self::find`] does not know by the provider's keys. If the token's key is
     /// unknown, it waits for the keys to be fetched again.
-    pub(super) async fn find_at_provider(&self, token: &str, address: IpAddr) -> Identity {
+    pub(super) async fn find_at_provider(&self, token: &str, address: IpAddr, clock: &ClusterClock) -> Identity {
         let parts = Some(token).filter(|token| token.len() <= UNVERIFIED_BYTES_MAX).and_then(Parts::of);
         let header = parts.as_ref().and_then(|parts| decode::<KeyedHeader>(parts.header));
         let (Some(parts), Some(header)) = (parts, header) else { return Identity::Unknown };
@@ -115,7 +115,7 @@ impl Tokens {
             (_, false) => return Identity::Refused(TokenRefusal::Algorithm),
         };
         let deadline = Instant::now() + provider.timeout;
-        let verify = || timeout_at(deadline, self.verify_with_keys(provider, (token, &parts, &header), address));
+        let verify = || timeout_at(deadline, self.verify_with_keys(provider, (token, &parts, &header), address, clock));
         let identity = verify().await.unwrap_or(Identity::Refused(TokenRefusal::Busy));
         if !matches!(identity, Identity::Refused(TokenRefusal::UnknownKey)) {
             return identity;
@@ -131,6 +131,7 @@ impl Tokens {
         provider: &Provider,
         (token, parts, header): (&str, &Parts<'_>, &KeyedHeader),
         address: IpAddr,
+        clock: &ClusterClock,
     ) -> Identity {
         let (id, keys) = (header.kid.as_deref(), provider.keys.load_full());
         let refusal = || id.and_then(|id| keys.exclusion_of(id)).map_or(TokenRefusal::UnknownKey, |why| why.refusal);
@@ -141,7 +142,7 @@ impl Tokens {
         let (hash, turn) = (secret::hash(token), self.lanes.turn(address).await);
         // During the wait, another connection may have sent the same token, and the keys may have changed.
         if let Some(known) = self.verified.get(&hash, token.len()) {
-            return known.identity(wall_ms());
+            return known.identity(clock.now_ms());
         }
         let keys = provider.keys.load();
         let candidates = keys.candidates(id, &header.alg);
@@ -155,7 +156,7 @@ impl Tokens {
             None => Verified::refused(TokenRefusal::Malformed),
         };
         self.verified.insert(&hash, token.len(), verified.clone());
-        verified.identity(wall_ms())
+        verified.identity(clock.now_ms())
     }
 }
 

@@ -11,7 +11,7 @@ use crate::identity::{Grant, Identity, TokenRefusal};
 const GENERATION_BYTES_MAX: usize = 8 << 20;
 /// The length that a short token counts as, which limits a generation to 8,192 tokens.
 const TOKEN_BYTES_MIN: usize = 1 << 10;
-/// How far the issuer's clock may be ahead of the router's, in seconds.
+/// How far the issuer's clock may be ahead of the agreed time, in seconds.
 const LEEWAY_S: f64 = 30.0;
 
 /// The grant and the validity period of a correctly signed token. The times are seconds since the Unix epoch.

@@ -9,7 +9,7 @@ use std::{
 
 use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use ringhold_model::{
-    ClusterId, NodeId,
+    ClusterId, FeatureLevel, NodeId,
     wire::{Channel, Method, NodeStatus, WatchReply, WatchRequest},
 };
 use ringhold_rpc::{Backoff, CallError, Callers, CallersOptions, Deadline};
@@ -157,6 +157,10 @@ impl Poller {
             view.troubles.record_clusters(&clusters);
             if clusters.len() > 1 {
                 return Ok(false);
+            }
+            // Credentials expire by the agreed time, so the router learns it before it serves. If this fails, the probes ask again.
+            if first.level >= FeatureLevel::ROUTER_TIME {
+                view.clock.ask(&caller).await;
             }
         }
         let leads = reply.status.leader.is_some();

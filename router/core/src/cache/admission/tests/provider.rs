@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     cache::admission::{ClaimRules, Provider, key_set::KeySet, lanes::PAUSE, token::Tokens},
-    clock::wall_ms,
+    clock::{ClusterClock, wall_ms},
     identity::{Identity, TokenRefusal, secret},
 };
 
@@ -64,7 +64,7 @@ fn trusting(keys: &[Value]) -> (Tokens, Arc<Provider>) {
 async fn identify(tokens: &Tokens, token: &str) -> Result<(), Option<TokenRefusal>> {
     let identity = match tokens.find(token, &secret::hash(token), wall_ms()) {
         Some(identity) => identity,
-        None => tokens.find_at_provider(token, CLIENT).await,
+        None => tokens.find_at_provider(token, CLIENT, &ClusterClock::default()).await,
     };
     match identity {
         Identity::Holder(..) => Ok(()),

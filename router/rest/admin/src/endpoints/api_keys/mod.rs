@@ -21,7 +21,7 @@ use ringhold_rest_core::{
     parse::{self, shape::PLAIN},
     respond::splice::time,
 };
-use ringhold_router_core::cache::{self, ADMIN, wall_ms};
+use ringhold_router_core::cache::{self, ADMIN};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use utoipa::{
@@ -268,7 +268,7 @@ impl Revoked {
 /// Creates an API key. The secret appears only in the response; the cluster stores its hash.
 async fn create(api: Arc<ApiState>, input: Input<NewKey>) -> Result<Success<KeyWithSecret>, ApiError> {
     check_authentication_on(&api)?;
-    let (now_ms, wanted) = (wall_ms(), &input.body);
+    let (now_ms, wanted) = (api.shared.view.agreed_ms(), &input.body);
     let mut key = AccessKey {
         name: wanted.name.clone(),
         scopes: scopes_of(&wanted.scopes),
@@ -303,7 +303,7 @@ async fn rotate(api: Arc<ApiState>, input: Input<Rotation>) -> Result<Success<Ke
     check_authentication_on(&api)?;
     let id = id_in(input.path_parameter())?;
     let text = cache::new_text(id).ok_or_else(no_randomness)?;
-    let old_ends_at_ms = wall_ms() + input.body.overlap.unwrap_or(OVERLAP_DEFAULT) * 1_000;
+    let old_ends_at_ms = api.shared.view.agreed_ms() + input.body.overlap.unwrap_or(OVERLAP_DEFAULT) * 1_000;
     let command = AccessCommand::Rotate { id, hash: cache::hash(&text.0), old_ends_at_ms };
     propose(&api, id, command, &input).await?;
     secret_response(&api, id, text.0, ROTATED)

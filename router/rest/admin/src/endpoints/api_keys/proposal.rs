@@ -13,7 +13,7 @@ use ringhold_rest_core::{
     definition::Input,
     error::{ApiError, CallKind},
 };
-use ringhold_router_core::cache::{self, Failure, Reason, wall_ms};
+use ringhold_router_core::cache::{self, Failure, Reason};
 
 /// The most times that one request makes room. Concurrent requests may take the room that it has made.
 const REVOCATIONS_MAX: usize = 64;
@@ -57,5 +57,5 @@ fn rejection(failure: &Failure) -> Option<&AccessRejection> {
 fn longest_expired(api: &ApiState) -> Option<KeyId> {
     let view = api.shared.view.load();
     let (expires_at_ms, id) = view.state.keys.iter().filter_map(|(id, key)| Some((key.expires_at_ms?, *id))).min()?;
-    (expires_at_ms <= wall_ms()).then_some(id)
+    (expires_at_ms <= api.shared.view.agreed_ms()).then_some(id)
 }
