@@ -7,8 +7,12 @@ use std::{
 };
 
 use rcgen::generate_simple_self_signed;
-use ringhold_harness::server::{Server, database_at, redis_at};
-use ringhold_node::backend::{DatabaseSettings, Driver, database::Database, redis::Redis};
+use ringhold_harness::{
+    fleet::Fleet,
+    resp::Client,
+    server::{Server, database_at, redis_at},
+};
+use ringhold_node::backend::{DatabaseSettings, Driver, RedisSettings, database::Database, redis::Redis};
 
 async fn connect(url: String) -> Result<(), String> {
     Database::new(&DatabaseSettings::Server(url)).unwrap().check().await.map_err(|error| error.to_string())
@@ -37,13 +41,44 @@ async fn postgres_is_verified_as_far_as_the_url_asks() {
     server.kill();
     server.arguments(&["-l"]);
     server.restart().await;
-    let with = |mode: &str, ca: &str| connect(format!("{url}?sslmode={mode}&sslrootcert={}", data.join(ca).display()));
+    let named = format!("{url}?host=db.example&hostaddr={}", server.address.ip());
+    let with =
+        |mode: &str, ca: &str| connect(format!("{named}&sslmode={mode}&sslrootcert={}", data.join(ca).display()));
     assert_eq!(with("require", "server.crt").await, Ok(()));
     let utf16 = format!("\u{feff}{}", own.cert.pem()).encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     fs::write(data.join("utf16.crt"), utf16).unwrap();
     assert_eq!(with("require", "utf16.crt").await, Ok(()));
     assert!(with("require", "other.crt").await.unwrap_err().contains("name the CA"));
-    assert!(with("verify-full", "server.crt").await.unwrap_err().contains("use a host name"));
+    assert!(with("prefer", "other.crt").await.unwrap_err().contains("name the CA"));
+    // The system's CAs are trusted too, so every mode that verifies also checks the host name.
+    for mode in ["require", "verify-ca", "verify-full"] {
+        let unnamed = format!("{url}?sslmode={mode}&sslrootcert={}", data.join("server.crt").display());
+        assert!(connect(unnamed).await.unwrap_err().contains("use a host name"), "{mode}");
+    }
+    // A node that trusts nothing but the CA file need not check the name.
+    let ca = data.join("server.crt").display().to_string();
+    let mut fleet = Fleet::prepare(1);
+    let settings = [("DATABASE_URL", format!("{url}?sslmode=verify-ca&sslrootcert={ca}")), ("SSL_CERT_FILE", ca)];
+    fleet.members[0].environment.extend(settings.map(|(name, value)| (name.to_owned(), value)));
+    fleet.start_nodes(&[0]);
+    fleet.start_router().await;
+    fleet.wait_healthy().await;
+    fleet.api().post("/api/cache/set", &serde_json::json!({"key": "k", "value": 1, "backend": "database"})).await.ok();
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_postgres), ignore = "PostgreSQL is not installed")]
+async fn the_tables_are_created_in_the_schema_that_the_url_names() {
+    let server = Server::postgres().await;
+    let url = format!("postgres://postgres@{}/postgres", server.address);
+    assert!(connect(format!("{url}?schema=Shop")).await.is_err(), "the schema does not exist yet");
+    let psql = |sql: &str| server.psql().args(["-At", "-c", sql]).output().unwrap().stdout;
+    psql("CREATE SCHEMA \"Shop\"");
+    assert_eq!(connect(format!("{url}?schema=Shop")).await, Ok(()));
+    assert_eq!(
+        psql("SELECT schemaname FROM pg_tables WHERE tablename = 'ringhold_items' AND schemaname <> 'public'"),
+        b"Shop\n"
+    );
 }
 
 #[tokio::test]
@@ -56,14 +91,17 @@ async fn redis_without_tls_is_not_used_if_an_option_asks_for_tls() {
     assert!(driver("ssl=true").check().await.is_err());
 }
 
-#[test]
-fn a_database_in_the_options_of_a_redis_url_gets_a_warning_with_the_right_spelling() {
-    for option in ["db=3", "database=3", "DB=3"] {
-        let warnings = redis_at(&format!("redis://localhost?{option}")).redis.unwrap().check().unwrap();
-        assert!(
-            ["ignored", "redis://host:6379/3", "REDIS_DB"].iter().all(|part| warnings[0].contains(part)),
-            "{warnings:?}"
-        );
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn the_database_of_a_redis_url_is_used_wherever_it_is_named() {
+    let server = Server::redis().await;
+    for (rest, db) in [("?db=3", 3), ("/0", 0), ("", 5)] {
+        let settings = RedisSettings { db: 5, ..redis_at(&format!("redis://{}{rest}", server.address)).redis.unwrap() };
+        let driver = Redis::new(&settings).unwrap();
+        assert_eq!(driver.check().await, Ok(()));
+        let clients = Client::connect(server.address).await.call("CLIENT LIST").await;
+        let mut others = clients.split("id=").filter(|client| !client.contains("cmd=client"));
+        assert!(others.any(|client| client.contains(&format!(" db={db} "))), "{rest}: {clients}");
     }
 }
 

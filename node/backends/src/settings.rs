@@ -147,7 +147,7 @@ impl RedisSettings {
     /// # Errors
     /// The URL cannot be used. The error describes what was expected, and contains no password.
     pub fn check(&self) -> Result<Vec<String>, String> {
-        crate::redis::ServersUrl::parse(&self.url).map(|url| url.options.warnings("REDIS_URL"))
+        crate::redis::ServersUrl::parse(&self.url, self.ca_file.is_some()).map(|url| url.options.warnings("REDIS_URL"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads the TLS options of a backend's URL, in the spellings of the common drivers.
 //!
-//! URLs are copied from other applications, so an option that asks for protection is either honoured or refused, and never
-//! ignored. Messages contain no values, because those may be passwords. An error is the text that follows "expected".
+//! URLs are copied from other applications, so an option that asks for protection or says where data belongs is either honoured
+//! or refused, and never ignored. Messages contain no values, because those may be passwords. An error is the text that follows "expected".
 
 use std::{collections::BTreeMap, io};
 
@@ -30,6 +30,39 @@ pub(crate) struct UrlOptions {
 const PROTECTIVE_WORDS: [&str; 10] =
     ["ssl", "tls", "cert", "verif", "encrypt", "truststore", "gssenc", "channelbinding", "requireauth", "requirepeer"];
 
+/// The options that choose the server, the account or the place in the server. Those that a backend honours never get here.
+const PLACING_OPTIONS: [&str; 27] = [
+    "host",
+    "hostaddr",
+    "port",
+    "socket",
+    "unixsocket",
+    "unixsocketpath",
+    "socketpath",
+    "path",
+    "service",
+    "servicename",
+    "mastername",
+    "sentinelmasterid",
+    "sentinels",
+    "user",
+    "username",
+    "role",
+    "db",
+    "dbname",
+    "database",
+    "databasename",
+    "schema",
+    "currentschema",
+    "searchpath",
+    "prefix",
+    "keyprefix",
+    "tableprefix",
+    "namespace",
+];
+
+pub(crate) const SEPARATED: &str = "options that are separated by `&`, with special characters percent-encoded";
+
 impl Protection {
     /// Parses the value of `sslmode` and its equivalents.
     pub(crate) fn parse(mode: &str) -> Option<Self> {
@@ -50,18 +83,24 @@ impl UrlOptions {
         self.requests.values().max().copied()
     }
 
+    /// Like [`Self::protection`], but a CA file or a client certificate requires TLS, unless an option turns TLS off.
+    pub(crate) fn protection_with_files(&self) -> Option<Protection> {
+        let (asked, has_files) = (self.protection(), self.ca_file.is_some() || self.certificate_file.is_some());
+        asked.max((has_files && asked != Some(Protection::Disabled)).then_some(Protection::Required))
+    }
+
     pub(crate) fn warnings(&self, setting: &str) -> Vec<String> {
         self.warnings.iter().map(|warning| format!("{setting}: {warning}")).collect()
     }
 
-    pub(crate) fn warn(&mut self, warning: &str) {
+    fn warn(&mut self, warning: &str) {
         self.warnings.push(warning.to_owned());
     }
 
     /// Reads one option.
     ///
     /// # Errors
-    /// The option asks for a protection that cannot be given.
+    /// The option asks for a protection that cannot be given, or for another place.
     pub(crate) fn add(&mut self, name: &str, value: &str) -> Result<(), String> {
         let (key, word) = (normalized(name), normalized(value));
         // Anything else may be the tail of a password with an unescaped `?` or `&`.
@@ -85,7 +124,12 @@ impl UrlOptions {
             }
             self.requests.insert(key, protection);
         } else if hides_protection(value) {
-            return Err("options that are separated by `&`, with special characters percent-encoded".into());
+            return Err(SEPARATED.into());
+        } else if PLACING_OPTIONS.contains(&&*key) && !value.is_empty() {
+            return Err(format!(
+                "the user, host and database before the `?`; {option} is not supported, and without it the items would be \
+                 stored somewhere else"
+            ));
         } else if is_harmless(&key, &word) {
             self.warn(&format!("{option} is not supported and is ignored; remove it"));
         } else {
@@ -144,7 +188,7 @@ fn hides_protection(value: &str) -> bool {
     let mut hidden = value.split(['?', ';', ',', ' ']).skip(1).filter_map(|option| option.split_once('='));
     hidden.any(|(name, value)| {
         let (key, word) = (normalized(name), normalized(value));
-        requested(&key, &word).is_some() || !is_harmless(&key, &word)
+        requested(&key, &word).is_some() || !is_harmless(&key, &word) || PLACING_OPTIONS.contains(&&*key)
     })
 }
 
@@ -177,7 +221,7 @@ fn is_off(value: &str) -> bool {
 }
 
 /// Removes the differences between spellings such as `sslMode`, `ssl-mode` and `ssl_mode`.
-fn normalized(text: &str) -> String {
+pub(crate) fn normalized(text: &str) -> String {
     text.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
 }
 
@@ -190,11 +234,13 @@ pub(crate) fn invalid(setting: &str, expected: &str) -> io::Error {
 pub(crate) fn tls_remedy(error: &str) -> Option<&'static str> {
     const NEW_CERTIFICATE: &str = "give the server an X.509 version 3 certificate that lists its name and is not marked as \
         a CA, as from `openssl req -x509 -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:<host>`";
+    const OTHER_NAME: &str = "use a host name that the server's certificate lists as a subjectAltName, or for a database, \
+        set sslmode=verify-ca, and SSL_CERT_FILE to the same file as sslrootcert";
     const REMEDIES: [(&str, &str); 7] = [
         ("UnsupportedCertVersion", NEW_CERTIFICATE),
         ("CaUsedAsEndEntity", NEW_CERTIFICATE),
         ("not valid for any names", NEW_CERTIFICATE),
-        ("not valid for name", "use a host name that the server's certificate lists as a subjectAltName"),
+        ("not valid for name", OTHER_NAME),
         ("certificate expired", "renew the server's certificate"),
         ("invalid peer certificate", "name the CA that signed the server's certificate with sslrootcert=<PEM file>"),
         ("does not support TLS", "turn TLS on at the server, or remove the options that ask for it"),

@@ -47,7 +47,8 @@ impl std::fmt::Debug for Servers {
 
 impl Servers {
     pub(super) fn new(settings: &RedisSettings) -> io::Result<Self> {
-        let url = ServersUrl::parse(&settings.url).map_err(|expected| invalid("REDIS_URL", &expected))?;
+        let url = ServersUrl::parse(&settings.url, settings.ca_file.is_some())
+            .map_err(|expected| invalid("REDIS_URL", &expected))?;
         let certificates = certificates(settings, &url.options)?;
         // The URL's credentials are sent to the sentinels, and also to the servers unless `REDIS_PASSWORD` overrides
         // the password.
@@ -62,8 +63,11 @@ impl Servers {
             }
             None => None,
         };
-        let servers =
-            url.servers.into_iter().map(|server| with_defaults(server, settings, sentinels.is_some())).collect();
+        let servers = url
+            .servers
+            .into_iter()
+            .map(|server| with_defaults(server, settings, url.has_db, sentinels.is_some()))
+            .collect();
         Ok(Self { servers, certificates, sentinels })
     }
 
@@ -159,9 +163,14 @@ fn certificates(settings: &RedisSettings, options: &UrlOptions) -> io::Result<Op
 }
 
 /// Fills in the database and password from the settings where the URL has none.
-fn with_defaults(server: ConnectionInfo, settings: &RedisSettings, overrides_password: bool) -> ConnectionInfo {
+fn with_defaults(
+    server: ConnectionInfo,
+    settings: &RedisSettings,
+    has_db: bool,
+    overrides_password: bool,
+) -> ConnectionInfo {
     let mut redis = server.redis_settings().clone();
-    if redis.db() == 0 {
+    if !has_db {
         redis = redis.set_db(settings.db);
     }
     if let Some(password) = settings.password.as_ref().filter(|_| overrides_password || redis.password().is_none()) {

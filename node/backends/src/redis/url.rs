@@ -2,7 +2,7 @@
 
 use redis::{ConnectionInfo, IntoConnectionInfo, RedisResult, parse_redis_url};
 
-use crate::url_options::{Protection, UrlOptions};
+use crate::url_options::{Protection, UrlOptions, normalized};
 
 const WELL_FORMED: &str = "a URL such as redis://user:password@host:port/0, rediss://a,b,c or \
     redis+sentinel://a,b,c/service, with special characters percent-encoded";
@@ -12,41 +12,59 @@ pub(crate) struct ServersUrl {
     pub(super) servers: Vec<ConnectionInfo>,
     /// The sentinels' name for the monitored primary.
     pub(super) service: Option<String>,
+    /// Whether the URL names a database, even if it is 0.
+    pub(super) has_db: bool,
     pub(crate) options: UrlOptions,
 }
 
 impl ServersUrl {
-    /// Parses a URL. The error says what was expected instead.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    /// Parses a URL. `has_ca_file` says whether `REDIS_CA_FILE` is set, which turns TLS on. The error says what was
+    /// expected instead.
+    pub(crate) fn parse(text: &str, has_ca_file: bool) -> Result<Self, String> {
         let (base, tail) = text.split_at(text.find(['?', '#']).unwrap_or(text.len()));
         let tail = parse_redis_url(&format!("redis://host/{tail}")).ok_or(WELL_FORMED)?;
         let parts = UrlParts::of(base);
         if parts.hosts.contains('=') || tail.fragment().is_some_and(|hidden| hidden.contains(['=', '@'])) {
             return Err(WELL_FORMED.into());
         }
-        let (mut options, mut rest) = (UrlOptions::default(), parts.rest.to_owned());
+        let mut options = UrlOptions::default();
+        let (mut db, mut protocol) = (parts.rest.trim_matches('/').to_owned(), String::new());
+        let (mut user, mut password) = (None, None);
         for (name, value) in tail.query_pairs() {
-            match &*name {
-                "protocol" => rest = format!("{}?protocol={value}", parts.rest),
-                _ if matches!(&*name.to_ascii_lowercase(), "db" | "database") && value.parse::<u32>().is_ok() => {
-                    options.warn(&format!(
-                        "the option `{name}` is ignored; name the database in the path, as in redis://host:6379/3, or \
-                         with REDIS_DB"
-                    ));
+            match &*normalized(&name) {
+                "protocol" => protocol = format!("?protocol={value}"),
+                "db" | "database" if value.parse::<u32>().is_ok() && (db.is_empty() || db == value) => {
+                    db = value.into()
                 }
+                "db" | "database" => return Err("one database number, either in the path or in the option `db`".into()),
+                "user" | "username" => user = Some(value),
+                "password" => password = Some(value),
                 _ => options.add(&name, &value)?,
             }
         }
+        let mut rest = format!("{db}{protocol}");
         if options.certificate_file.is_some() != options.key_file.is_some() {
             return Err("both ssl_certfile and ssl_keyfile, or neither".into());
         }
-        let verifies = options.ca_file.is_some() || options.protection() > Some(Protection::Required);
+        let verifies = has_ca_file || options.ca_file.is_some() || options.protection() > Some(Protection::Required);
         if let Some(fragment) = tail.fragment().filter(|_| !verifies) {
             rest = format!("{rest}#{fragment}");
         }
         let needs_tls = verifies || options.key_file.is_some() || options.protection() == Some(Protection::Required);
         let parts = UrlParts { scheme: if needs_tls { "rediss" } else { parts.scheme }, rest: &rest, ..parts };
-        Ok(Self { servers: parts.servers().map_err(|_| WELL_FORMED)?, service: parts.service.map(Into::into), options })
+        // As in redis-py, the credentials before the host override those in the options.
+        let with_credentials = |server: ConnectionInfo| {
+            let mut redis = server.redis_settings().clone();
+            if let Some(user) = user.as_ref().filter(|user| !user.is_empty() && redis.username().is_none()) {
+                redis = redis.set_username(user);
+            }
+            if let Some(password) = password.as_ref().filter(|text| !text.is_empty() && redis.password().is_none()) {
+                redis = redis.set_password(password);
+            }
+            server.set_redis_settings(redis)
+        };
+        let servers = parts.servers().map_err(|_| WELL_FORMED)?.into_iter().map(with_credentials).collect();
+        Ok(Self { servers, service: parts.service.map(Into::into), has_db: !db.is_empty(), options })
     }
 }
 
@@ -117,12 +135,27 @@ mod tests {
             "a?ssl_cert_reqs=required#insecure",
             "a/?ssl_ca_certs=/ca.pem",
         ] {
-            for server in ServersUrl::parse(&format!("redis://{rest}")).unwrap().servers {
+            for server in ServersUrl::parse(&format!("redis://{rest}"), false).unwrap().servers {
                 assert!(matches!(server.addr(), redis::ConnectionAddr::TcpTls { insecure: false, .. }), "{rest}");
             }
         }
-        let url = ServersUrl::parse("redis+sentinel://a/main?timeout=1").unwrap();
+        let url = ServersUrl::parse("redis+sentinel://a/main?timeout=1", false).unwrap();
         assert_eq!((url.service.as_deref(), url.options.warnings("").len()), (Some("main"), 1));
-        assert!(ServersUrl::parse("redis://a:6380,ssl=true").is_err());
+        assert!(ServersUrl::parse("redis://a:6380,ssl=true", false).is_err());
+        let with_ca_file = ServersUrl::parse("redis://a", true).unwrap();
+        assert!(matches!(with_ca_file.servers[0].addr(), redis::ConnectionAddr::TcpTls { insecure: false, .. }));
+    }
+
+    #[test]
+    fn an_option_that_places_the_rows_is_honoured_or_refused() {
+        for url in ["redis://a?db=3", "redis://a/3?DB=3", "redis+sentinel://a/main?database=3&protocol=resp3"] {
+            assert_eq!(ServersUrl::parse(url, false).unwrap().servers[0].redis_settings().db(), 3, "{url}");
+        }
+        let url = ServersUrl::parse("redis://a?username=me&password=p%40ss", false).unwrap();
+        let settings = url.servers[0].redis_settings();
+        assert_eq!((settings.username(), settings.password()), (Some("me"), Some("p@ss")));
+        for rest in ["/1?db=3", "?db=three", "?keyPrefix=shop", "?sentinelMasterId=main", "?timeout=1;db=3"] {
+            assert!(ServersUrl::parse(&format!("redis://a{rest}"), false).is_err(), "{rest}");
+        }
     }
 }
