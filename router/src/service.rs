@@ -170,7 +170,11 @@ impl Router {
     pub fn run(self, cancel: CancellationToken) -> Result<(), BuildError> {
         let Self { options, listeners, view, tls, shed_after, trusted, purge, .. } = self;
         let (access, writer) = options.access_log.then(AccessLog::start).transpose()?.unzip();
-        let access = access.map(|access| access.only_failed_or_slower_than(options.access_log_slow_after));
+        let access = access.map(|access| {
+            access
+                .only_failed_or_slower_than(options.access_log_slow_after)
+                .with_whole_keys(options.access_log_whole_keys)
+        });
         let commands = if options.redis.is_some() { ringhold_resp::command_names() } else { Vec::new() };
         let metrics = Metrics::new(ringhold_rest::route_labels(), &commands).with_release(options.release);
         let shared = Arc::new(trusted.apply_to(Shared::new(options, view.clone(), metrics, access, cancel.clone())));

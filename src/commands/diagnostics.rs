@@ -56,8 +56,9 @@ pub(super) async fn why(arguments: &WhyArgs, client: &Client) -> Result<(), Fail
     let response = client.call(Method::GET, &path).await?;
     client.show(&response, || {
         let mut facts = response.object("item").unwrap_or_default();
-        let is_shown =
-            |name: &str| ["namespace", "backend", "range", "primary", "copies", "remembered_since"].contains(&name);
+        let is_shown = |name: &str| {
+            ["key_hash", "namespace", "backend", "range", "primary", "copies", "remembered_since"].contains(&name)
+        };
         facts.0.extend(response.fields().0.into_iter().filter(|(name, value)| is_shown(name) && value.get() != "null"));
         Ok(format!("{}\n{}", escaped(&response.message()), describe(&facts)))
     })

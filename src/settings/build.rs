@@ -234,6 +234,7 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         script_time: reader.millis("CACHE_SCRIPT_CPU_MS", 10..=60_000),
         redis_version: reader.optional("RINGHOLD_REDIS_VERSION", parse::version).unwrap_or_default(),
         access_log: reader.boolean("CACHE_ACCESS_LOG_ENABLED"),
+        access_log_whole_keys: reader.boolean("CACHE_ACCESS_LOG_WHOLE_KEYS"),
         access_log_slow_after: reader.millis("CACHE_ACCESS_LOG_SLOW_MS", 0..=3_600_000),
         tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
         slow_log: ringhold_router::SlowLogSettings {

@@ -62,6 +62,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_REDIS_VERSION", "7.4", Sets(|s| s.router.options.redis_version == "7.4.0")),
     ("CACHE_CONSOLE_ENABLED", "false", Sets(|s| !s.router.options.console)),
     ("CACHE_ACCESS_LOG_ENABLED", "no", Sets(|s| !s.router.options.access_log)),
+    ("CACHE_ACCESS_LOG_WHOLE_KEYS", "yes", Sets(|s| s.router.options.access_log_whole_keys)),
     ("CACHE_SLOW_LOG_MS", "50", Sets(|s| s.router.options.slow_log.slower_than_us == 50_000)),
     ("CACHE_SLOW_LOG_BYTES", "1mb", Sets(|s| s.router.options.slow_log.larger_than == 1 << 20)),
     ("CACHE_ACCESS_LOG_SLOW_MS", "50", Sets(|s| s.router.options.access_log_slow_after.as_millis() == 50)),

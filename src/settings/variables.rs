@@ -157,6 +157,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_REDIS_VERSION", "redis-version", ""], ROUTER_ROLES, "Version of Redis that HELLO and INFO announce, by default 7.4.0 once all nodes are upgraded; it adds no commands", "a version such as 7.4.0"),
     open(["CACHE_CONSOLE_ENABLED", "cache-console-enabled", "true"], ROUTER_ROLES, "Serve the console; false: 404", BOOLEAN),
     open(["CACHE_ACCESS_LOG_ENABLED", "cache-access-log-enabled", "true"], ROUTER_ROLES, "Log every request", BOOLEAN),
+    open(["CACHE_ACCESS_LOG_WHOLE_KEYS", "cache-access-log-whole-keys", "false"], ROUTER_ROLES, "Log whole keys; false: only up to their last colon, and a hash", BOOLEAN),
     open(["CACHE_SLOW_LOG_MS", "cache-slow-log-ms", "10"], ROUTER_ROLES, "The slow log keeps requests that take at least this long", "milliseconds, or a time such as 1s, from 0 to 1h"),
     open(["CACHE_SLOW_LOG_BYTES", "cache-slow-log-bytes", "262144"], ROUTER_ROLES, "The slow log keeps requests and responses of at least this size; 0: none", "bytes, or a size such as 256kb"),
     open(["CACHE_ACCESS_LOG_SLOW_MS", "cache-access-log-slow-ms", "0"], ROUTER_ROLES, "Log only requests that fail or take at least this long; 0: all", "milliseconds, or a time such as 1s, from 0 to 1h"),

@@ -228,7 +228,7 @@ fn is_logged(output: &str, id: &str) -> bool {
     for line in &told {
         assert_eq!(
             (&line["method"], &line["path"], &line["status"]),
-            (&json!("GET"), &json!("/api/cache/get/k"), &json!(200))
+            (&json!("GET"), &json!("/api/cache/get/"), &json!(200))
         );
     }
     !told.is_empty()

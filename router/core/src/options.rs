@@ -40,6 +40,8 @@ pub struct Options {
     pub strict_hosts: bool,
     /// Whether requests are logged to standard output.
     pub access_log: bool,
+    /// Whether the access log has whole keys, instead of only the part up to their last colon.
+    pub access_log_whole_keys: bool,
     /// The duration below which successful requests are left out of the access log.
     pub access_log_slow_after: Duration,
     /// Whether `/metrics` is served.
@@ -166,6 +168,7 @@ impl Default for Options {
             allowed_hosts: Vec::new(),
             strict_hosts: false,
             access_log: true,
+            access_log_whole_keys: false,
             access_log_slow_after: Duration::ZERO,
             metrics: true,
             console: true,

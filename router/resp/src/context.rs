@@ -107,11 +107,10 @@ impl Context<'_> {
         usage::finish_command(finished, || slow_log_details(known, request, code.is_some()));
         if let Some(access) = shared.access.as_ref().filter(|access| access.includes(code.is_some(), duration)) {
             let key = known.and_then(|known| known.keys().of(&request.args[1..]).next());
-            let key = key.map(|key| String::from_utf8_lossy(key));
             let noted = Noted {
                 command: command.name,
                 namespace: self.session.namespace(),
-                key: key.as_deref(),
+                key: key.map(|key| &key[..]),
                 result: code.unwrap_or("OK"),
                 connection: self.session.id,
             };

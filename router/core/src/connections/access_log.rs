@@ -2,8 +2,8 @@
 //!
 //! Workers append lines to buffers, and a separate thread writes them out in batches. Waking that thread for each line would cost more than
 //! the request itself. If it cannot keep up, lines are dropped and counted, so that requests never wait. Lines hold the path without its
-//! query, truncated and escaped, and never a value, header or body. The caller, the sizes and the tags or pattern of a removal come
-//! from the connection's meter.
+//! query, truncated and escaped, and never a value, header or body. By default, a key is cut after its last colon. The caller, the
+//! sizes and the tags or pattern of a removal come from the connection's meter.
 
 use std::{
     io::{self, Write},
@@ -19,6 +19,7 @@ use std::{
 
 use parking_lot::Mutex;
 
+use super::logged_key::{KeyHash, encoded_prefix, pattern_prefix, prefix};
 use crate::{
     identity::Payer,
     usage::{Origin, with_origin},
@@ -41,6 +42,7 @@ pub struct AccessLog {
     wake_writer: SyncSender<()>,
     /// Successful requests that are faster than this are not logged.
     slow_after: Duration,
+    has_whole_keys: bool,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +56,15 @@ struct Pending {
 #[repr(align(128))]
 struct Buffer(Mutex<Vec<u8>>);
 
+/// The path of an HTTP request, as it is logged.
+#[derive(Clone, Copy, Debug)]
+pub struct NotedPath<'a> {
+    /// The whole path, still percent-encoded.
+    pub text: &'a str,
+    /// The position at which the key begins, which is the rest of the path, and the key's hash.
+    pub key: Option<(usize, KeyHash)>,
+}
+
 /// A Redis command, as it is logged.
 #[derive(Clone, Copy, Debug)]
 pub struct Noted<'a> {
@@ -62,7 +73,7 @@ pub struct Noted<'a> {
     /// The namespace that it ran in.
     pub namespace: &'a str,
     /// The command's first key.
-    pub key: Option<&'a str>,
+    pub key: Option<&'a [u8]>,
     /// `OK`, or the code of the error.
     pub result: &'a str,
     /// The number of the connection.
@@ -77,7 +88,7 @@ impl AccessLog {
 
     fn start_to(mut out: impl Write + Send + 'static) -> io::Result<(Self, JoinHandle<()>)> {
         let (wake_writer, wakeups) = sync_channel(2);
-        let log = Self { pending: Arc::default(), wake_writer, slow_after: Duration::ZERO };
+        let log = Self { pending: Arc::default(), wake_writer, slow_after: Duration::ZERO, has_whole_keys: false };
         let (pending, writer) = (log.pending.clone(), thread::Builder::new().name("access-log".into()));
         Ok((log, writer.spawn(move || write_batches(&pending, &wakeups, &mut out))?))
     }
@@ -88,39 +99,51 @@ impl AccessLog {
         Self { slow_after, ..self }
     }
 
+    /// Sets whether keys and patterns are logged whole, instead of only up to their last colon.
+    #[must_use]
+    pub fn with_whole_keys(self, has_whole_keys: bool) -> Self {
+        Self { has_whole_keys, ..self }
+    }
+
     /// Returns whether a request would be logged, so that a caller can skip preparing the line's fields.
     pub fn includes(&self, is_failed: bool, duration: Duration) -> bool {
         is_failed || duration >= self.slow_after
     }
 
     /// Logs an HTTP request. A successful health check is logged only for being slow.
-    pub fn note(&self, method: &str, path: &str, status: u16, duration: Duration, request_id: &str) {
-        if matches!(path, "/health" | "/livez" | "/readyz") && status < 400 && self.slow_after.is_zero() {
+    pub fn note(&self, method: &str, path: NotedPath<'_>, status: u16, duration: Duration, request_id: &str) {
+        if matches!(path.text, "/health" | "/livez" | "/readyz") && status < 400 && self.slow_after.is_zero() {
             return;
         }
+        let shown = match path.key.filter(|_| !self.has_whole_keys) {
+            Some((start, _)) => &path.text[..start + encoded_prefix(&path.text[start..]).len()],
+            None => path.text,
+        };
         self.append(status >= 400, duration, |line| {
             line.raw(r#","log":"access","method":"#).text(truncated(method));
-            line.raw(r#","path":"#).text(truncated(path));
+            line.raw(r#","path":"#).text(truncated(shown)).key_hash(path.key.map(|(_, hash)| hash));
             line.raw(r#","status":"#).number(status.into());
             line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
             line.raw(r#","request_id":"#).text(request_id);
             with_origin(|origin| {
                 line.raw(r#","namespace":"#).text_or_null(Some(origin.namespace).filter(|name| !name.is_empty()));
-                line.origin(&origin);
+                line.origin(&origin, self.has_whole_keys);
             });
         });
     }
 
     /// Logs a Redis command.
     pub fn note_command(&self, noted: Noted<'_>, duration: Duration) {
+        let (key, hash) = noted.key.map(|key| (String::from_utf8_lossy(key), KeyHash::of(key))).unzip();
+        let shown = key.as_deref().map(|key| if self.has_whole_keys { key } else { prefix(key) });
         self.append(noted.result != "OK", duration, |line| {
             line.raw(r#","log":"redis","command":"#).text(noted.command);
             line.raw(r#","namespace":"#).text(noted.namespace);
-            line.raw(r#","key":"#).text_or_null(noted.key.map(truncated));
+            line.raw(r#","key":"#).text_or_null(shown.map(truncated)).key_hash(hash);
             line.raw(r#","result":"#).text(noted.result);
             line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
             line.raw(r#","connection":"#).number(noted.connection);
-            with_origin(|origin| line.origin(&origin));
+            with_origin(|origin| line.origin(&origin, self.has_whole_keys));
         });
     }
 
@@ -174,8 +197,14 @@ impl Line<'_> {
         }
     }
 
+    fn key_hash(&mut self, hash: Option<KeyHash>) {
+        if let Some(hash) = hash {
+            write!(self.0, r#","key_hash":"{hash}""#).expect("writing to a vector cannot fail");
+        }
+    }
+
     /// Appends the fields that say who made the request, how large it was, and what it removed.
-    fn origin(&mut self, origin: &Origin<'_>) {
+    fn origin(&mut self, origin: &Origin<'_>, has_whole_keys: bool) {
         let credential = if let Some(Payer::Holder(name)) = origin.caller { Some(truncated(name)) } else { None };
         self.raw(r#","caller":"#).text_or_null(credential).raw(r#","address":""#);
         write!(self.0, "{}", origin.address).expect("writing to a vector cannot fail");
@@ -183,7 +212,8 @@ impl Line<'_> {
         if let Some(selector) = origin.selector {
             serde_json::to_writer(&mut *self.raw(r#","tags":"#).0, &selector.tags)
                 .expect("writing to a vector cannot fail");
-            self.raw(r#","pattern":"#).text_or_null(selector.pattern.as_deref());
+            let cut = selector.pattern.as_deref().filter(|_| !has_whole_keys).map(pattern_prefix);
+            self.raw(r#","pattern":"#).text_or_null(cut.as_deref().or(selector.pattern.as_deref()));
         }
     }
 
@@ -242,6 +272,10 @@ mod tests {
         }
     }
 
+    fn keyless(text: &str) -> NotedPath<'_> {
+        NotedPath { text, key: None }
+    }
+
     fn logged(use_log: impl FnOnce(AccessLog, &Output)) -> Vec<Value> {
         let output = Output::default();
         let (log, writer) = AccessLog::start_to(output.clone()).unwrap();
@@ -259,11 +293,11 @@ mod tests {
     fn only_failed_or_slow_health_checks_are_logged() {
         let lines = logged(|log, _| {
             for (path, status) in [("/health", 200), ("/livez", 200), ("/readyz", 200), ("/readyz", 503)] {
-                log.note("GET", path, status, Duration::from_secs(1), "r");
+                log.note("GET", keyless(path), status, Duration::from_secs(1), "r");
             }
             log.only_failed_or_slower_than(Duration::from_secs(1)).note(
                 "GET",
-                "/livez",
+                keyless("/livez"),
                 200,
                 Duration::from_secs(1),
                 "r",
@@ -277,12 +311,13 @@ mod tests {
     #[test]
     fn lines_are_json_whatever_the_client_sent() {
         let lines = logged(|log, _| {
-            log.note("GET", "/a\"\n", 200, Duration::from_micros(5), "id");
-            log.note_command(Noted { key: Some("\\\u{1b}"), ..GET }, Duration::from_millis(1));
+            log.note("GET", keyless("/a\"\n"), 200, Duration::from_micros(5), "id");
+            log.note_command(Noted { key: Some(b"\\\x1b:id"), ..GET }, Duration::from_millis(1));
         });
         let request = json!({"log": "access", "method": "GET", "path": "/a\"\n", "status": 200, "duration_us": 5, "request_id": "id"});
         let command = json!({
-            "log": "redis", "command": "get", "namespace": "db1", "key": "\\\u{1b}", "result": "OK", "duration_us": 1000, "connection": 7
+            "log": "redis", "command": "get", "namespace": "db1", "key": "\\\u{1b}:", "key_hash": KeyHash::of(b"\\\x1b:id").to_string(),
+            "result": "OK", "duration_us": 1000, "connection": 7
         });
         assert_eq!(lines, [request, command]);
     }
@@ -292,7 +327,7 @@ mod tests {
         let lines = logged(|log, _| {
             let log = log.only_failed_or_slower_than(Duration::from_micros(100));
             for (status, result, micros) in [(304, "OK", 99), (400, "ERR", 1), (200, "OK", 100)] {
-                log.note("GET", "/", status, Duration::from_micros(micros), "id");
+                log.note("GET", keyless("/"), status, Duration::from_micros(micros), "id");
                 log.note_command(Noted { result, ..GET }, Duration::from_micros(micros));
             }
         });

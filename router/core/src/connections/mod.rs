@@ -2,7 +2,7 @@
 //! and the access log.
 //!
 //! Reading order: `listen` → `accept` → `listen_queue` → `connection_limiter`, `table`, `census` and `activity` →
-//! `socket` → `timed_io` → `tls` → `proxies` → `access_log`.
+//! `socket` → `timed_io` → `tls` → `proxies` → `logged_key` → `access_log`.
 
 mod accept;
 mod access_log;
@@ -11,6 +11,7 @@ mod census;
 mod connection_limiter;
 mod listen;
 mod listen_queue;
+mod logged_key;
 mod open_files;
 mod proxies;
 mod socket;
@@ -19,10 +20,11 @@ mod timed_io;
 mod tls;
 
 pub use accept::{Front, REFUSAL_PAUSE, ServeOptions, Stream, serve};
-pub use access_log::{AccessLog, Noted};
+pub use access_log::{AccessLog, Noted, NotedPath};
 pub use activity::{Activity, Answering, Peer, Phase};
 pub use connection_limiter::ConnectionLimiter;
 pub use listen::{listen, listen_beside};
+pub use logged_key::KeyHash;
 pub use open_files::OpenFiles;
 pub use proxies::{InvalidProxy, Proxies, TrustedProxy};
 pub use timed_io::{BUFFER_BYTES, TimedIo};

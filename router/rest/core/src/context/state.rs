@@ -20,6 +20,7 @@ use ringhold_router_core::{
 };
 use ringhold_rpc::Deadline;
 
+use super::logged_path::noted_path;
 use super::{
     body::{RequestBody, read_body},
     failure::NO_NODE_RESPONDED,
@@ -63,8 +64,8 @@ impl ApiState {
     pub fn record_request(&self, method: &Method, path: &str, status: StatusCode, duration: Duration, id: &RequestId) {
         let Shared { metrics, options, access, .. } = &*self.shared;
         metrics.record(path, status.as_u16(), options.tracking.then_some(duration));
-        if let Some(access) = access {
-            access.note(method.as_str(), path, status.as_u16(), duration, id.as_str());
+        if let Some(access) = access.as_ref().filter(|access| access.includes(status.as_u16() >= 400, duration)) {
+            access.note(method.as_str(), noted_path(path), status.as_u16(), duration, id.as_str());
         }
     }
 
@@ -74,7 +75,7 @@ impl ApiState {
         let status = StatusCode::NOT_FOUND.as_u16();
         metrics.record(path, status, options.tracking.then_some(duration));
         if let Some(access) = access.as_ref().filter(|access| access.includes(false, duration)) {
-            access.note(method.as_str(), path, status, duration, id.as_str());
+            access.note(method.as_str(), noted_path(path), status, duration, id.as_str());
         }
     }
 

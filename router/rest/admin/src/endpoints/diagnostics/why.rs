@@ -23,6 +23,7 @@ use ringhold_rest_core::{
     respond::splice::time,
 };
 use ringhold_router_core::cache::{Call, Caller, One, Outcome, Permission, Reach, Reads, Scope};
+use ringhold_router_core::connections::KeyHash;
 use ringhold_rpc::Deadline;
 use serde::Serialize;
 use utoipa::{ToSchema, openapi::schema::ObjectBuilder};
@@ -58,6 +59,8 @@ pub(super) fn definition(limits: &Limits) -> Endpoint {
 #[schema(as = WhyResponse)]
 struct Why {
     key: String,
+    /// The hash by which the access log names the key.
+    key_hash: String,
     /// The namespace in which the key was looked up.
     namespace: String,
     #[schema(schema_with = schema::backend)]
@@ -137,6 +140,7 @@ impl Why {
         let (message, range, primary, copies, item, removal, remembered_since) = Default::default();
         Self {
             key: key.into(),
+            key_hash: KeyHash::of(&ringhold_model::key::key_bytes(key)).to_string(),
             namespace: namespace.into(),
             backend: backend.as_str(),
             found: false,
