@@ -20,13 +20,13 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     build_info, descriptors,
     failure::Failure,
-    settings::{Given, Role, Settings, build},
+    settings::{Given, Role, Settings, build_for},
     signals, telemetry, traces,
 };
 
 /// Validates the settings, sets up logging, tracing and signal handling, and runs the role until it stops.
 pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
-    let settings = build(given).map_err(|errors| Failure::Usage(errors.into()))?;
+    let settings = build_for(role, given).map_err(|errors| Failure::Usage(errors.into()))?;
     telemetry::init(&settings.log, role)?;
     for warning in settings.warnings_for(role) {
         tracing::warn!("{warning}");

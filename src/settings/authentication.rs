@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use ringhold_router::{Authentication, Secret, TlsFiles, Trust};
 
-use super::{parse, provider::provider, read::Reader};
+use super::{parse, placeholders::is_placeholder, provider::provider, read::Reader};
 
 /// The length in bytes below which an API key is considered guessable and causes a warning.
 const KEY_BYTES_MIN: usize = 16;
@@ -63,7 +63,7 @@ pub(super) fn trust(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Trus
     let mut trust = Trust::default();
     trust.proxies = reader.parsed("RINGHOLD_TRUSTED_PROXIES", |text| parse::list(text, |proxy| proxy.parse().ok()));
     trust.previous_jwt_secret = secret(reader, ("CACHE_JWT_PREVIOUS_SECRET", JWT_BYTES_MIN), warnings);
-    if trust.previous_jwt_secret.is_some() && !reader.is_given("CACHE_JWT_SECRET") {
+    if trust.previous_jwt_secret.is_some() && reader.uses("CACHE_JWT_SECRET") && !reader.is_given("CACHE_JWT_SECRET") {
         reader.refuse("CACHE_JWT_PREVIOUS_SECRET", "CACHE_JWT_SECRET as well, the secret that replaces it");
     }
     trust.provider = provider(reader);
@@ -73,7 +73,7 @@ pub(super) fn trust(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Trus
     trust
 }
 
-/// Reads a secret, and warns if it has no effect, is a placeholder or is shorter than `bytes_min`.
+/// Reads a secret, and refuses a placeholder. Warns if the secret has no effect or is shorter than `bytes_min`.
 fn secret(
     reader: &mut Reader<'_>,
     (name, bytes_min): (&'static str, usize),
@@ -82,22 +82,15 @@ fn secret(
     let text = reader.optional(name, parse::plain)?;
     if !reader.boolean("CACHE_AUTH_ENABLED") {
         warnings.push(unused(name));
-    } else if is_placeholder(&text) {
-        warnings.push(format!(
-            "{name} is a placeholder from an example, which anyone can guess; replace it with the output of `openssl rand -hex 32`"
-        ));
+    } else if reader.uses(name) && is_placeholder(&text) {
+        reader.refuse(
+            name,
+            "a secret from `openssl rand -hex 32`; this is a published placeholder, which anyone can use",
+        );
     } else if text.len() < bytes_min {
         warnings.push(format!("{name} is shorter than {bytes_min} bytes; it may be guessed"));
     }
     Some(Secret(text))
-}
-
-/// Recognises the texts that templates have in place of a secret, such as `your_cache_api_key` or `change-me-in-production`.
-fn is_placeholder(secret: &str) -> bool {
-    let words = secret.trim_start_matches('<').to_ascii_lowercase().replace(['-', ' '], "_");
-    ["your_", "changeme", "change_me", "changethis", "change_this", "replace_"]
-        .iter()
-        .any(|start| words.starts_with(start))
 }
 
 fn unused(name: &str) -> String {

@@ -23,7 +23,8 @@ pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend, warnin
     for (name, checked) in [("REDIS_URL", redis_checked), ("DATABASE_URL", database.check())] {
         match checked {
             Ok(ignored) => warnings.extend(ignored),
-            Err(expected) => reader.refuse(name, &expected),
+            Err(expected) if reader.uses(name) => reader.refuse(name, &expected),
+            Err(_) => {}
         }
     }
     let missing = match default_backend {

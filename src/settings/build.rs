@@ -32,6 +32,7 @@ use super::{
     sealing::sealing,
     traces::traces,
     types::{DevRedisPort, DevSettings, LogFormat, LogSettings, NodeSettings, RouterSettings, Settings},
+    variables::Role,
 };
 
 /// The upper bound of `CACHE_MAX_VALUE_SIZE`, in bytes. A value must fit into one RPC frame.
@@ -50,10 +51,20 @@ const NOT_FOR_DEV: [&str; 5] = [
 ];
 const REACHABLE: &str = "a host:port that other nodes and routers can connect to, which 0.0.0.0 and [::] are not";
 
-/// Parses and validates all variables, including those of other roles. For example, starting a node also reports an
-/// invalid router setting.
+/// Parses and validates the variables of all roles.
 pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
-    let (mut reader, machine) = (Reader::new(given), Machine::here());
+    build_for(Role::Show, given)
+}
+
+/// Like [`build`], but credentials and backends that `role` does not use cause no error. Other invalid settings of other
+/// roles still do.
+pub(crate) fn build_for(role: Role, given: &Given) -> Result<Settings, SettingErrors> {
+    read_all(role, given)
+        .or_else(|errors| given.without_foreign(&errors).map_or(Err(errors), |own| read_all(role, &own)))
+}
+
+fn read_all(role: Role, given: &Given) -> Result<Settings, SettingErrors> {
+    let (mut reader, machine) = (Reader::for_role(role, given), Machine::here());
     let mut warnings = given.warnings.clone();
     let limits = limits(&mut reader);
     let founding = founding(&mut reader, limits, &mut warnings);

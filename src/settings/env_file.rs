@@ -18,6 +18,8 @@ use std::collections::BTreeMap;
 pub(super) struct Entry {
     /// The line number, starting at 1.
     pub(super) line: usize,
+    /// The whole of the first line.
+    pub(super) text: String,
     /// The variable name at the start of the line, or empty if there is none.
     pub(super) name: String,
     /// The value, or a description of the expected syntax if it is malformed.
@@ -63,7 +65,7 @@ pub(super) fn entries(text: &str, environment: impl Fn(&str) -> Option<String>) 
             if let Ok(value) = &value {
                 before.insert(name.to_owned(), value.text.clone());
             }
-            found.push(Entry { line: number, name: name.to_owned(), value });
+            found.push(Entry { line: number, text: line.to_owned(), name: name.to_owned(), value });
         }
         number += 1 + rest[..length].matches('\n').count();
         rest = rest.get(length + 1..).unwrap_or_default();

@@ -34,6 +34,11 @@ impl SettingError {
         Self { value: Some(path.to_owned()), ..Self::new("--env-file", "", expected, &Origin::Flag) }.because(cause)
     }
 
+    /// Returns whether this error says that the value of `variable` cannot be parsed.
+    pub(super) fn is_invalid_value_of(&self, variable: &Variable) -> bool {
+        self.name == variable.name && self.expected == variable.expected
+    }
+
     fn because(self, cause: &dyn fmt::Display) -> Self {
         Self { cause: Some(cause.to_string()), ..self }
     }

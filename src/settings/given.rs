@@ -1,27 +1,32 @@
 //! Merges the sources of settings. Flags override the environment, which overrides the `.env` file.
 
-use std::{collections::BTreeMap, fmt, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs,
+    path::Path,
+};
 
 use ringhold_model::text;
-use strsim::damerau_levenshtein;
 
 use super::{
-    env_file::{Entry, entries},
+    env_file::{Entry, Value, entries},
     error::{SettingError, SettingErrors},
-    variables::{Secrecy, VARIABLES, Variable},
+    names::no_such,
+    variables::{Secrecy, Variable},
 };
 
 /// The settings file that is read unless `--env-file` names another.
 pub(crate) const ENV_FILE: &str = ".env";
 
-/// The most edits by which a misspelt name differs from a setting. Three would include applications' names, such as
-/// `CACHE_MAX_AGE`.
-const TYPO_EDITS_MAX: usize = 2;
-
 /// The unparsed value and the source of every variable that the user has set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Given {
     values: BTreeMap<&'static str, (String, Origin)>,
+    /// The settings whose value was given under a name that is not in upper case.
+    respelt: BTreeSet<&'static str>,
+    /// The lines and names that cannot be read, each with the setting that it was meant for. A later value of that setting
+    /// removes its errors.
+    pub(super) unreadable: Vec<(&'static str, SettingError)>,
     /// Warnings about the sources, which do not prevent the start.
     pub(crate) warnings: Vec<String>,
 }
@@ -83,86 +88,103 @@ impl Given {
         Ok(given)
     }
 
-    /// Adds the variables of an `.env` file. A malformed setting or a misspelt `CACHE_` variable is an error. Lines
-    /// meant for other programs cause at most a warning.
+    /// Adds the variables of an `.env` file. Lines meant for other programs cause at most a warning.
+    ///
+    /// # Errors
+    /// The file cannot be read. Errors in its lines are reported when the settings are built, unless they are overridden.
     pub(crate) fn add_file(&mut self, path: &Path) -> Result<(), SettingErrors> {
         let shown = path.display().to_string();
         let bytes = fs::read(path).map_err(|error| SettingError::of_file(&shown, &error))?;
         let text = text::decode(&bytes).map_err(|error| SettingError::of_file(&shown, &error))?;
-        let mut errors = Vec::new();
         for entry in entries(&text, |name| std::env::var(name).ok()) {
-            errors.extend(self.add_entry(entry, &shown));
+            self.add_entry(entry, &shown);
         }
-        if errors.is_empty() { Ok(()) } else { Err(SettingErrors(errors)) }
+        Ok(())
     }
 
-    fn add_entry(&mut self, Entry { line, name, value }: Entry, path: &str) -> Option<SettingError> {
+    fn add_entry(&mut self, Entry { line, text, name, value }: Entry, path: &str) {
         let is_composed = value.as_ref().is_ok_and(|value| value.is_composed);
         let origin = Origin::File { path: path.to_owned(), line, is_composed };
-        let variable = Variable::named(&name);
-        match (variable, value) {
-            (Some(variable), Ok(value))
-                if value.doubt.is_some() && !value.text.is_empty() && variable.secrecy != Secrecy::Open =>
-            {
-                Some(SettingError::of_line(&name, "variables that are set: a part of the value is missing", &origin))
+        let exact = Variable::named(&name);
+        let variable = exact.or_else(|| Variable::in_any_case(&name));
+        let (variable, expected) = match (variable, value) {
+            (Some(variable), Ok(value)) if is_incomplete(variable, &value) => {
+                (Some(variable), "variables that are set: all or a part of the value is missing")
             }
-            (Some(variable), Ok(value)) => {
-                if let Some(doubt) = value.doubt {
+            (_, Ok(value)) => {
+                if let Some(doubt) = value.doubt.filter(|_| variable.is_some()) {
                     let place = origin.place();
                     self.warnings
                         .push(format!("{name} ({place}) {doubt}; in single quotes a value is taken as it stands"));
                 }
-                self.add(variable, value.text, origin);
-                None
+                return self.add_named(&name, value.text, origin);
             }
-            (Some(_), Err(expected)) => Some(SettingError::of_line(&name, expected, &origin)),
-            (None, _) if is_ours(&name) => {
-                if let Some(other) = nearest(&name, TYPO_EDITS_MAX) {
-                    let expected = format!("the name of a setting; did you mean {other}?");
-                    return Some(SettingError::of_line(&name, &expected, &origin));
-                }
-                self.warnings.push(format!("{name} ({}) is {}", origin.place(), no_such(&name)));
-                None
+            (_, Err(expected)) => (
+                variable.or_else(|| Variable::misspelt_as(&name, "")).or_else(|| Variable::assigned_in(&text)),
+                expected,
+            ),
+        };
+        match variable.filter(|variable| exact.is_some() || !self.overrides(variable, "")) {
+            Some(variable) => {
+                self.unreadable.push((variable.name, SettingError::of_line(variable.name, expected, &origin)))
             }
             // Do not show the name, because it may be part of a secret that was split across lines.
-            (None, Err(expected)) => {
-                self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}"));
-                None
-            }
-            (None, Ok(_)) => {
-                self.warn_if_misspelt(&name, &origin);
-                None
-            }
+            None => self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}")),
         }
     }
 
-    /// Adds the variables of an environment. An unknown `CACHE_` variable causes only a warning, because other programs
-    /// share the environment.
+    /// Adds the variables of an environment.
     pub(crate) fn add_environment(&mut self, variables: impl Iterator<Item = (String, String)>) {
-        for (name, value) in variables {
-            match Variable::named(&name) {
-                Some(variable) => self.add(variable, value, Origin::Environment),
-                None if is_ours(&name) => {
-                    self.warnings.push(format!("{name} in the environment is {}", no_such(&name)))
-                }
-                None => self.warn_if_misspelt(&name, &Origin::Environment),
-            }
+        // An environment has no order, so the exact names come first, and the others are compared with them.
+        let (exact, others): (Vec<_>, Vec<_>) = variables.partition(|(name, _)| Variable::named(name).is_some());
+        for (name, value) in exact.into_iter().chain(others) {
+            self.add_named(&name, value, Origin::Environment);
         }
     }
 
-    /// Warns about a setting's name in the wrong case, and about a `RINGHOLD_` variable whose name is nearly that of a setting.
-    /// Other names with that prefix belong to the client commands, to Compose or to Kubernetes.
-    fn warn_if_misspelt(&mut self, name: &str, origin: &Origin) {
-        let upper = name.to_ascii_uppercase();
-        // Scripts export words such as `host` and `port` for their own use.
-        if Variable::named(&upper).is_some() && (*origin != Origin::Environment || name.contains('_')) {
-            let place = origin.place();
-            self.warnings.push(format!("{name} ({place}) is ignored, because names are case-sensitive; write {upper}"));
-        } else if (upper.starts_with("RINGHOLD_") || is_ours(&upper))
-            && let Some(other) = nearest(&upper, 1)
-        {
-            self.warnings.push(format!("{name} ({}) is no setting of ringhold; did you mean {other}?", origin.place()));
+    /// Adds a value under any name: that of a setting, a misspelt one, or that of another program's variable.
+    fn add_named(&mut self, name: &str, value: String, origin: Origin) {
+        let place = origin.place();
+        if let Some(variable) = Variable::named(name) {
+            self.add(variable, value, origin);
+        } else if let Some(variable) = Variable::in_any_case(name) {
+            if !value.is_empty() && !self.overrides(variable, &value) {
+                self.add(variable, value, origin);
+                self.respelt.insert(variable.name);
+            }
+        } else if let Some(meant) = Variable::misspelt_as(name, &value) {
+            let is_surely_ours = origin != Origin::Environment && name.starts_with("CACHE_");
+            if (is_surely_ours || meant.must_not_ignore(&value)) && !self.overrides(meant, &value) {
+                let expected = format!("the name of a setting; did you mean {}?", meant.name);
+                self.unreadable.push((meant.name, SettingError::of_line(name, &expected, &origin)));
+            } else {
+                self.warnings.push(format!("{name} ({place}) is no setting of ringhold; did you mean {}?", meant.name));
+            }
+        } else if name.starts_with("CACHE_") {
+            self.warnings.push(format!("{name} ({place}) is {}", no_such(name)));
         }
+    }
+
+    /// Returns whether a setting's exact name has a value already, which beats `value` under another spelling. It does
+    /// not if only the latter turns a protection on.
+    fn overrides(&self, variable: &Variable, value: &str) -> bool {
+        let exact = self.values.get(variable.name).filter(|_| !self.respelt.contains(variable.name));
+        exact.is_some_and(|(known, _)| variable.is_turned_on(known) || !variable.is_turned_on(value))
+    }
+
+    /// Returns these settings without the values that other programs own, or `None` if there are no such values. They are
+    /// those whose name is not in upper case, and which `errors` shows to be meaningless here.
+    pub(super) fn without_foreign(&self, errors: &SettingErrors) -> Option<Self> {
+        let mut own = self.clone();
+        for variable in self.respelt.iter().filter_map(|name| Variable::named(name)) {
+            if !variable.protects() && errors.0.iter().any(|error| error.is_invalid_value_of(variable)) {
+                let (name, place) = (variable.name.to_ascii_lowercase(), self.get(variable).1.place());
+                own.warnings
+                    .push(format!("{name} ({place}) is left to other programs; expected {}", variable.expected));
+                own.values.remove(variable.name);
+            }
+        }
+        (own.values.len() < self.values.len()).then_some(own)
     }
 
     pub(crate) fn add_flags(&mut self, flags: &BTreeMap<&'static str, String>) {
@@ -177,6 +199,8 @@ impl Given {
     fn add(&mut self, variable: &'static Variable, value: String, origin: Origin) {
         if !value.is_empty() {
             self.values.insert(variable.name, (value, origin));
+            self.respelt.remove(variable.name);
+            self.unreadable.retain(|(name, _)| *name != variable.name);
         }
     }
 
@@ -188,21 +212,10 @@ impl Given {
     }
 }
 
-fn is_ours(name: &str) -> bool {
-    name.starts_with("CACHE_")
-}
-
-fn no_such(name: &str) -> String {
-    match nearest(name, TYPO_EDITS_MAX + 1) {
-        Some(other) => format!("no setting of ringhold; did you mean {other}?"),
-        None => "no setting of ringhold; `ringhold settings` lists them".to_owned(),
-    }
-}
-
-/// Returns the variable with the most similar name, if it differs by at most `edits_max` characters.
-fn nearest(name: &str, edits_max: usize) -> Option<&'static str> {
-    let distances = VARIABLES.iter().map(|variable| (damerau_levenshtein(name, variable.name), variable.name));
-    distances.min().filter(|(distance, _)| *distance <= edits_max).map(|(_, name)| name)
+/// Returns whether a value refers to a variable that is not set, or is a comment, and must not be used without that part.
+fn is_incomplete(variable: &Variable, value: &Value) -> bool {
+    let needs_all_parts = variable.secrecy != Secrecy::Open || variable.places_data();
+    value.doubt.is_some() && (variable.protects() || (needs_all_parts && !value.text.is_empty()))
 }
 
 #[cfg(test)]
@@ -243,10 +256,8 @@ mod tests {
 
     #[test]
     fn a_misspelt_variable_is_refused_in_a_file_and_warned_about_in_the_environment() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("my.env");
-        std::fs::write(&file, "CACHE_MAX_ITEM=1\nCACHE_AUHT_ENABLE=1\n").unwrap();
-        let errors = Given::default().add_file(&file).unwrap_err().to_string();
+        let errors = crate::settings::build(&read(b"CACHE_MAX_ITEM=1\nCACHE_AUHT_ENABLE=1\n").unwrap());
+        let errors = errors.unwrap_err().to_string();
         assert!(errors.contains("did you mean CACHE_MAX_ITEMS?"), "{errors}");
         assert!(errors.contains("expected the name of a setting; did you mean CACHE_AUTH_ENABLED?"), "{errors}");
 
@@ -258,8 +269,8 @@ mod tests {
     #[test]
     fn a_process_setting_that_is_one_letter_off_is_warned_about() {
         let given =
-            read(b"RINGHOLD_SEED=a:1\nRINGHOLD_URL=http://a\nRINGHOLD_PORT=tcp://a\nRINGHOLD_IMAGE=a\n").unwrap();
-        assert!(matches!(&given.warnings[..], [only] if only.contains("did you mean RINGHOLD_SEEDS?")), "{given:?}");
+            read(b"RINGHOLD_ZONES=a\nRINGHOLD_URL=http://a\nRINGHOLD_PORT=tcp://a\nRINGHOLD_IMAGE=a\n").unwrap();
+        assert!(matches!(&given.warnings[..], [only] if only.contains("did you mean RINGHOLD_ZONE?")), "{given:?}");
     }
 
     fn read(text: &[u8]) -> Result<Given, String> {
@@ -281,10 +292,8 @@ mod tests {
             ("\nPORT=x\n", "PORT = \"x\" (file "),
             ("REDIS_PASSWORD=hunter2\nPORT=$REDIS_PASSWORD\n", "PORT (file "),
         ] {
-            let errors = match read(text.as_bytes()) {
-                Ok(given) => crate::settings::build(&given).unwrap_err().to_string(),
-                Err(errors) => errors,
-            };
+            let given = read(format!("{text}CACHE_AUTH_ENABLED=true\nREDIS_URL=redis://a").as_bytes()).unwrap();
+            let errors = crate::settings::build(&given).unwrap_err().to_string();
             assert!(
                 errors.contains(said) && errors.contains("my.env, line ") && !errors.contains("hunter"),
                 "{errors}"

@@ -60,6 +60,8 @@ pub(super) fn health_tls(reader: &mut Reader<'_>) -> bool {
 /// Returns the cluster secret if one is set, for a command that needs no other setting.
 pub(crate) fn cluster_secret(given: &Given) -> anyhow::Result<Option<ClusterSecret>> {
     let mut reader = Reader::new(given);
+    let unreadable = given.unreadable.iter().filter(|(name, _)| [SECRET, SECRET_FILE].contains(name));
+    reader.errors.extend(unreadable.map(|(_, error)| error.clone()));
     let source = secret(&mut reader);
     anyhow::ensure!(reader.errors.is_empty(), SettingErrors(reader.errors));
     source.as_ref().map(SecretSource::load).transpose()

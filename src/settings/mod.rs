@@ -4,7 +4,7 @@
 //! reported at once. Some settings only configure a new cluster; `initial` warns when a running cluster has other
 //! values.
 //!
-//! Reading order: `variables` (the table) → `env_file` → `given` (the sources) → `parse` → `read` (collecting errors) →
+//! Reading order: `variables` (the table) → `names` → `env_file` → `given` (the sources) → `parse` → `read` (collecting errors) →
 //! `types` → `build`.
 
 #[cfg(test)]
@@ -28,7 +28,12 @@ mod given;
 mod initial;
 mod internal_tls;
 mod machine;
+mod names;
+#[cfg(test)]
+#[path = "tests/neglect.rs"]
+mod neglect;
 mod parse;
+mod placeholders;
 mod provider;
 mod read;
 mod sealing;
@@ -39,7 +44,7 @@ mod types;
 mod units;
 mod variables;
 
-pub(crate) use build::{REDIS_PORT, build};
+pub(crate) use build::{REDIS_PORT, build, build_for};
 pub(crate) use given::{ENV_FILE, Given};
 pub(crate) use internal_tls::{cluster_secret, is_health_tls};
 pub(crate) use machine::Machine;

@@ -6,7 +6,7 @@ use super::{
     error::SettingError,
     given::{Given, Origin},
     parse,
-    variables::Variable,
+    variables::{Role, Variable},
 };
 use crate::units;
 
@@ -14,12 +14,34 @@ use crate::units;
 /// that reading can continue.
 pub(crate) struct Reader<'a> {
     given: &'a Given,
+    role: Role,
     pub(crate) errors: Vec<SettingError>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) const fn new(given: &'a Given) -> Self {
-        Self { given, errors: Vec::new() }
+        Self { given, role: Role::Show, errors: Vec::new() }
+    }
+
+    /// Creates a reader that begins with the errors in the sources, except those of credentials that `role` does not use.
+    pub(crate) fn for_role(role: Role, given: &'a Given) -> Self {
+        let mut reader = Self { role, ..Self::new(given) };
+        let used = given.unreadable.iter().filter(|(name, _)| reader.uses(name));
+        reader.errors = used.map(|(_, error)| error.clone()).collect();
+        reader
+    }
+
+    /// Returns false if `name` is a credential or a backend's URL that has no effect on this process.
+    pub(crate) fn uses(&self, name: &str) -> bool {
+        match name {
+            "CACHE_API_KEY" | "CACHE_JWT_SECRET" | "CACHE_JWT_PREVIOUS_SECRET" => {
+                let (switch, _) = self.given.get(Self::variable("CACHE_AUTH_ENABLED"));
+                self.role != Role::Node && parse::boolean(switch) == Some(true)
+            }
+            "REDIS_PASSWORD" => self.role != Role::Router && self.is_given("REDIS_URL"),
+            "REDIS_URL" | "DATABASE_URL" | "CACHE_ENCRYPTION_KEY" => self.role != Role::Router,
+            _ => true,
+        }
     }
 
     /// Reads the variable `name` with the given parser.

@@ -177,6 +177,17 @@ class Secure(Project):
         self.prepare("RINGHOLD_CLUSTER_SECRET=${SHOP_SECRET:-}")
         self.assert_refused("RINGHOLD_CLUSTER_SECRET")
 
+    def test_a_placeholder_is_replaced(self) -> None:
+        self.prepare("CACHE_AUTH_ENABLED=false\nCACHE_API_KEY=your_cache_api_key")
+        self.assertEqual(self.call("deploy/cluster", "secure").returncode, 0)
+        self.assertRegex(self.services()["router-1"]["environment"]["CACHE_API_KEY"], "^[0-9a-f]{64}$")
+
+    def test_a_setting_in_lower_case_is_refused_unless_it_is_overridden(self) -> None:
+        self.prepare("cache_encryption_enabled=true")
+        self.assert_refused("CACHE_ENCRYPTION_ENABLED")
+        self.prepare("cache_max_items=1\nCACHE_MAX_ITEMS=2\ncache_dir=/tmp\nport=5432")
+        self.secure()
+
     def test_a_line_inside_another_value_does_not_count(self) -> None:
         self.prepare('NOTE="one\nCACHE_AUTH_ENABLED=true\nthree"')
         self.assert_refused("CACHE_AUTH_ENABLED")

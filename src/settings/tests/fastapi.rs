@@ -11,33 +11,6 @@ fn read(text: &str) -> Option<Settings> {
     build(&given).ok()
 }
 
-fn warnings(text: &str) -> String {
-    read(text).expect("the file is valid").warnings.join("\n")
-}
-
-#[test]
-fn a_placeholder_is_warned_about_while_it_grants_access() {
-    for line in ["CACHE_API_KEY=your_cache_api_key", "CACHE_JWT_SECRET=CHANGE-ME-to-a-long-random-text-in-production"] {
-        assert!(warnings(&format!("CACHE_AUTH_ENABLED=true\n{line}")).contains("placeholder"), "{line}");
-        assert!(!warnings(line).contains("placeholder"), "{line}");
-    }
-    assert_eq!(warnings("CACHE_AUTH_ENABLED=true\nCACHE_API_KEY=yourK3x9Qm27Lw5Tz8b"), "");
-}
-
-#[test]
-fn a_name_in_the_wrong_case_is_warned_about_without_its_value() {
-    for name in ["cache_auth_enabled", "Cache_Api_Key", "redis_url", "port", "cache_auth_enable"] {
-        let said = warnings(&format!("{name}=hunter2"));
-        assert!(said.contains(&name.to_uppercase()) && !said.contains("hunter2"), "{name}: {said}");
-    }
-    assert_eq!(warnings("app_name=shop\ncache_dir=/tmp"), "");
-    let mut given = Given::default();
-    given.add_environment(
-        ["cache_auth_enabled", "host", "https_proxy"].map(|name| (name.into(), "1".into())).into_iter(),
-    );
-    assert!(matches!(&given.warnings[..], [only] if only.contains("CACHE_AUTH_ENABLED")), "{given:?}");
-}
-
 #[test]
 fn the_python_driver_in_a_database_url_is_ignored() {
     let server = |url: &str| Some(DatabaseSettings::Server(url.into()));
