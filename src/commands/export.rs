@@ -15,7 +15,7 @@ use time::OffsetDateTime;
 use super::{
     export_folder::{ExportFolder, Summary},
     left_out, omissions,
-    partial_file::{ORDINARY, PartialFile},
+    partial_file::PartialFile,
     progress,
     schedule::repeat,
 };
@@ -109,7 +109,7 @@ impl Target {
         if path.as_os_str() == "-" {
             return Ok(Self::Stdout(Escaping::new(io::stdout())));
         }
-        Ok(Self::File(PartialFile::create(path, ORDINARY).with_context(|| unwritable(path))?))
+        Ok(Self::File(PartialFile::create(path).with_context(|| unwritable(path))?))
     }
 
     fn write(&mut self, chunk: &[u8]) -> Result<(), Failure> {

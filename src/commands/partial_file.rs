@@ -8,9 +8,7 @@ use std::{
 };
 
 /// The mode of a file that only its owner may read.
-pub(super) const PRIVATE: u32 = 0o600;
-/// The mode of a file whose permissions the umask decides.
-pub(super) const ORDINARY: u32 = 0o666;
+const PRIVATE: u32 = 0o600;
 
 /// The file `NAME.partial`. It is deleted when this value is dropped, unless it was published or kept.
 #[derive(Debug)]
@@ -22,16 +20,16 @@ pub(super) struct PartialFile {
 }
 
 impl PartialFile {
-    /// Creates the temporary file for `path`. Replaces a file that a killed command has left behind, but fails if a
+    /// Creates the private temporary file for `path`. Replaces a file that a killed command has left behind, but fails if a
     /// running command is still writing it.
-    pub(super) fn create(path: &Path, mode: u32) -> io::Result<Self> {
+    pub(super) fn create(path: &Path) -> io::Result<Self> {
         let partial = temporary_name(path);
         let busy = || io::Error::other("another command is writing it");
         if partial.is_file() && File::open(&partial).is_ok_and(|file| is_locked_by_another(&file)) {
             return Err(busy());
         }
         let _ = fs::remove_file(&partial);
-        let file = File::options().write(true).create_new(true).mode(mode).open(&partial)?;
+        let file = File::options().write(true).create_new(true).mode(PRIVATE).open(&partial)?;
         if is_locked_by_another(&file) {
             return Err(busy());
         }

@@ -58,6 +58,7 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let config =
         settings.dev.config.as_ref().map(read).transpose().map_err(|failure| anyhow::anyhow!(failure.text()))?;
     memory::purge_while_quiet()?;
+    super::privacy::close(&settings.dev.data);
     let folders: Vec<_> = node_folders(&settings.dev.data).take(settings.dev.nodes).collect();
     let unstarted = unstarted_folders(&settings.dev.data, settings.dev.nodes);
     let is_restart = folders.iter().any(|folder| folder.exists());

@@ -9,6 +9,7 @@ mod local_disks;
 mod node;
 mod parts;
 mod port;
+mod privacy;
 mod private_router;
 mod regroup;
 mod router;
@@ -36,6 +37,7 @@ pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
         tracing::info!("{line}");
     }
     descriptors::raise_limit();
+    privacy::create_private_files();
     let traces = traces::start(&settings.traces, role)?;
     let stop_timeout = (role == Role::Node).then_some(settings.node.stop_timeout);
     let cancel = signals::cancel_on_signal(move || stop_timeout.into_iter().for_each(systemd::extend_stop))?;

@@ -5,7 +5,7 @@ use std::{net::TcpListener, path::PathBuf, sync::Arc};
 use anyhow::Context;
 use ringhold_node::{Formation, Listen, Options, ProcessMemory};
 
-use super::port;
+use super::{port, privacy};
 use crate::{
     build_info, memory,
     settings::{Machine, NodeSettings},
@@ -31,12 +31,15 @@ pub(super) fn process_memory(nodes: usize) -> Arc<ProcessMemory> {
     Arc::new(ProcessMemory::new(machine.is_confined.then_some(machine.memory), nodes, memory::purge))
 }
 
+/// Returns a node's options, after making its existing files private.
 pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation, memory: &ProcessMemory) -> Options {
     let NodeLocation { nodes_here, folder, listen, health, formation } = location;
     let (data, initial, cap) = (folder.clone(), settings.initial.clone(), memory.cap());
+    let backends = settings.backends.clone().in_folder(&folder);
+    privacy::close_node(&folder, &backends);
     Options {
         formation,
-        backends: settings.backends.clone().in_folder(&folder),
+        backends,
         row_format: settings.row_format,
         sealing: settings.sealing.clone(),
         zone: settings.zone.clone(),

@@ -35,6 +35,7 @@ mod neighbours;
 mod outdated_folders;
 mod outside;
 mod power_cuts;
+mod privacy;
 mod probe_port;
 mod proxies;
 mod recovery;

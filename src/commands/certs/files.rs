@@ -16,7 +16,7 @@ use std::{
 
 use anyhow::Context;
 
-use crate::commands::partial_file::{PRIVATE, PartialFile};
+use crate::commands::partial_file::PartialFile;
 
 /// The file with a client's certificate and key, as `--client-cert-file` and curl take them.
 pub(super) const CLIENT_FILE: &str = "client.pem";
@@ -95,7 +95,7 @@ pub(in crate::commands) fn write(path: &Path, text: &str) -> anyhow::Result<()> 
 fn write_together(files: &[(&Path, &str)]) -> anyhow::Result<()> {
     let unwritable = |path: &Path| format!("{} cannot be written", path.display());
     let stage = |path: &Path, text: &str| -> std::io::Result<PartialFile> {
-        let mut partial = PartialFile::create(path, PRIVATE)?;
+        let mut partial = PartialFile::create(path)?;
         if let Ok(former) = fs::metadata(path) {
             fchown(&partial.file, Some(former.uid()), Some(former.gid()))?;
         }

@@ -14,10 +14,7 @@ use super::{
     Checksum, DataKey, END, HEADER, Header, ITEMS, OMISSIONS, Omission, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize,
     VERSION, VERSION_WITH_OMISSIONS, associated_data, checksum, first_line, summary,
 };
-use crate::commands::{
-    omissions::keep_complete,
-    partial_file::{PRIVATE, PartialFile},
-};
+use crate::commands::{omissions::keep_complete, partial_file::PartialFile};
 
 /// A backup that is being written. Dropping it before [`Writer::finish`] deletes it.
 pub(in super::super) struct Writer {
@@ -44,8 +41,7 @@ impl Writer {
         // The rename must replace the file that a symbolic link points to, and never a device.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         ensure!(path.is_file() || path.symlink_metadata().is_err(), "{} is not a regular file", path.display());
-        let partial =
-            PartialFile::create(&path, PRIVATE).with_context(|| format!("{} cannot be written", path.display()))?;
+        let partial = PartialFile::create(&path).with_context(|| format!("{} cannot be written", path.display()))?;
         let first_line = first_line(VERSION);
         let end = Mark { offset: first_line.len() as u64, checksum: checksum(&[first_line.as_bytes()]) };
         let mut writer = Self { partial, key, end };
