@@ -59,16 +59,17 @@ x-shared-settings: &shared-settings
 
 x-node-settings: &node-settings
   <<: *shared-settings
-  # The first eight only seed a new cluster; later use the service `config`. Limits are per node.
+  # Limits are per node. These defaults are only for a new cluster, so that removing a limit from .env evicts nothing.
+  RINGHOLD_INITIAL_MAX_MEMORY: ${RINGHOLD_INITIAL_MAX_MEMORY:-268435456}
+  RINGHOLD_INITIAL_MAX_ITEMS: ${RINGHOLD_INITIAL_MAX_ITEMS:-0}
   CACHE_BACKEND: ${CACHE_BACKEND:-}
   CACHE_STRATEGY: ${CACHE_STRATEGY:-}
-  CACHE_MAX_MEMORY: ${CACHE_MAX_MEMORY:-268435456}
-  CACHE_MAX_ITEMS: ${CACHE_MAX_ITEMS:-0}
+  CACHE_MAX_MEMORY: ${CACHE_MAX_MEMORY:-}
+  CACHE_MAX_ITEMS: ${CACHE_MAX_ITEMS:-}
   CACHE_DEFAULT_TTL: ${CACHE_DEFAULT_TTL:-}
   CACHE_CLEANUP_INTERVAL: ${CACHE_CLEANUP_INTERVAL:-}
   CACHE_COMPRESSION_ENABLED: ${CACHE_COMPRESSION_ENABLED:-}
   CACHE_ENCRYPTION_ENABLED: ${CACHE_ENCRYPTION_ENABLED:-}
-  # The others are read at every start.
   CACHE_ADVISER_ENABLED: ${CACHE_ADVISER_ENABLED:-}
   CACHE_COMPRESSION_THRESHOLD: ${CACHE_COMPRESSION_THRESHOLD:-}
   CACHE_ENCRYPTION_KEY: ${CACHE_ENCRYPTION_KEY:-}

@@ -132,11 +132,17 @@ fn founding(reader: &mut Reader<'_>, limits: Limits, warnings: &mut Vec<String>)
         }
         warnings.push(format!("CACHE_MAX_MEMORY is read as bytes, and only by a new cluster: {message}"));
     }
+    // Deployments supply their defaults in these, because a default in the usual setting would count as a change when the
+    // user's value is removed.
+    let initial_memory =
+        reader.optional("RINGHOLD_INITIAL_MAX_MEMORY", parse_size).filter(|_| !reader.is_given("CACHE_MAX_MEMORY"));
+    let initial_items =
+        reader.optional("RINGHOLD_INITIAL_MAX_ITEMS", parse::integer).filter(|_| !reader.is_given("CACHE_MAX_ITEMS"));
     let config = CacheConfig {
         backend: reader.word("CACHE_BACKEND"),
         strategy: reader.word("CACHE_STRATEGY"),
-        max_memory: reader.size("CACHE_MAX_MEMORY", 0..=u64::MAX),
-        max_items: reader.integer("CACHE_MAX_ITEMS", 0..=u64::MAX),
+        max_memory: initial_memory.unwrap_or(reader.size("CACHE_MAX_MEMORY", 0..=u64::MAX)),
+        max_items: initial_items.unwrap_or(reader.integer("CACHE_MAX_ITEMS", 0..=u64::MAX)),
         default_ttl,
         cleanup_interval: reader.seconds("CACHE_CLEANUP_INTERVAL", 1..=86_400),
         compression_enabled: reader.boolean("CACHE_COMPRESSION_ENABLED"),

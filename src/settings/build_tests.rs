@@ -43,6 +43,8 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_STRATEGY", "lfu", Sets(|s| s.node.founding.config.strategy == Strategy::Lfu)),
     ("CACHE_MAX_MEMORY", "0", Sets(|s| s.node.founding.config.max_memory == 0)),
     ("CACHE_MAX_ITEMS", "7", Sets(|s| s.node.founding.config.max_items == 7)),
+    ("RINGHOLD_INITIAL_MAX_MEMORY", "0", Sets(|s| s.node.founding.config.max_memory == 0 && s.node.initial.cache.is_empty())),
+    ("RINGHOLD_INITIAL_MAX_ITEMS", "7", Sets(|s| s.node.founding.config.max_items == 7 && s.node.initial.cache.is_empty())),
     ("CACHE_DEFAULT_TTL", "7", Sets(|s| s.node.founding.config.default_ttl == 7)),
     ("CACHE_CLEANUP_INTERVAL", "1", Sets(|s| s.node.founding.config.cleanup_interval == 1)),
     ("CACHE_COMPRESSION_ENABLED", "true", Sets(|s| s.node.founding.config.compression_enabled)),
@@ -232,6 +234,7 @@ fn dev_leaves_the_port_of_redis_to_the_one_that_a_url_names() {
 #[rustfmt::skip]
 const WRONG: &[(&str, &str)] = &[
     ("CACHE_BACKEND", "disk"), ("CACHE_STRATEGY", "newest"), ("CACHE_MAX_MEMORY", "100 megs"), ("CACHE_MAX_ITEMS", "-1"),
+    ("RINGHOLD_INITIAL_MAX_MEMORY", "100 megs"), ("RINGHOLD_INITIAL_MAX_ITEMS", "-1"),
     ("CACHE_DEFAULT_TTL", "1.5"), ("CACHE_CLEANUP_INTERVAL", "0"), ("CACHE_COMPRESSION_ENABLED", "maybe"),
     ("CACHE_DISCARD_UNREADABLE", "2"),
     ("CACHE_ENCRYPTION_ENABLED", "2"), ("CACHE_COMPRESSION_THRESHOLD", "x"), ("CACHE_ENCRYPTION_KEY", "a\tb"),

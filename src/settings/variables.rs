@@ -138,6 +138,8 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_STRATEGY", "cache-strategy", "lru"], NODE_ROLES, "The eviction policy", Strategy::ONE_OF),
     open(["CACHE_MAX_MEMORY", "cache-max-memory", "104857600"], NODE_ROLES, "Memory that one node may use for items, including replicas; 0: no limit", "bytes, or a size such as 512mb or 1GiB (0: no limit)"),
     open(["CACHE_MAX_ITEMS", "cache-max-items", "10000"], NODE_ROLES, "Items that one node may hold, including replicas; 0: no limit", COUNT),
+    open(["RINGHOLD_INITIAL_MAX_MEMORY", "initial-max-memory", ""], NODE_ROLES, "The max_memory of a new cluster if CACHE_MAX_MEMORY is not set; it never changes a running one", "a size such as 512mb or 1GiB, or bytes (0: no limit)"),
+    open(["RINGHOLD_INITIAL_MAX_ITEMS", "initial-max-items", ""], NODE_ROLES, "The max_items of a new cluster if CACHE_MAX_ITEMS is not set; it never changes a running one", COUNT),
     open(["CACHE_DEFAULT_TTL", "cache-default-ttl", "3600"], NODE_ROLES, "TTL of an item that is stored without one; 0: it never expires", "seconds, or a time such as 10m (0: items never expire), at most CACHE_MAX_TTL"),
     open(["CACHE_CLEANUP_INTERVAL", "cache-cleanup-interval", "300"], NODE_ROLES, "Longest time for which an expired item may take up memory; it is never returned", "seconds, or a time such as 5m, from 1s to 1d"),
     open(["CACHE_COMPRESSION_ENABLED", "cache-compression-enabled", "false"], NODE_ROLES, "Compress values that get smaller", BOOLEAN),
