@@ -6,13 +6,9 @@ cluster:
   replication_factor: 2
 namespaces:
   default:
-    backends:
-      memory:
-        max_memory: 256MiB  # per node, including replicas
-        max_items: 0        # no limit
+    max_memory: 256MiB    # per node, including replicas
+    max_items: 0          # no limit
   shop:
+    default_ttl: 10m
     quota:
-      max_memory: 64MiB     # in the whole cluster
-    backends:
-      memory:
-        default_ttl: 10m
+      max_memory: 64MiB   # in the whole cluster

@@ -95,8 +95,8 @@ jobs:
   extraVolumes: []
   extraVolumeMounts: []
 
-# Environment variables of nodes and routers (docs/reference/settings.md). Those of the cache itself, such as CACHE_MAX_MEMORY, only seed a new
-# cluster; `config` below also changes a running one. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
+# Environment variables of nodes and routers (docs/reference/settings.md). A change of the cache's, such as CACHE_MAX_MEMORY, takes effect
+# unless `config` below or the API has set that field. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
 # Values are strings: quote them, or use --set-string.
 settings:
   CACHE_MAX_MEMORY: "700000000"
@@ -111,8 +111,9 @@ settings:
 config: {}
 #  namespaces:
 #    default:
+#      max_memory: 640MiB
 #      backends:
-#        memory: {max_memory: 640MiB, strategy: auto}
+#        memory: {strategy: auto}
 # Whether to unset everything that `config` omits. The document must then set the limits, or they return to 10,000 items and 100 MiB.
 configPrune: false
 

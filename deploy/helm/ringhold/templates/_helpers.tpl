@@ -116,7 +116,7 @@ readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 {{- end -}}
 
-{{- /* The settings as JSON, without those for new clusters that `config` overrides. Nodes would warn that these have no effect. */ -}}
+{{- /* The settings as JSON, without the cache settings that `config` overrides. Nodes would warn that these have no effect. */ -}}
 {{- define "ringhold.settings" -}}
 {{- $settings := .Values.settings }}
 {{- with .Values.config }}
@@ -125,12 +125,13 @@ capabilities: {drop: [ALL]}
 {{- if and $backend (ne $backend (get $settings "CACHE_BACKEND")) }}
 {{- $settings = omit $settings "CACHE_BACKEND" }}
 {{- end }}
-{{- $fields := . }}
-{{- range list "namespaces" "default" "backends" (get $settings "CACHE_BACKEND" | default "memory") }}
+{{- $namespace := get (get . "namespaces" | default dict) "default" | default dict }}
+{{- $fields := $namespace }}
+{{- range list "backends" (get $settings "CACHE_BACKEND" | default "memory") }}
 {{- $fields = get $fields . | default dict }}
 {{- end }}
 {{- range list "strategy" "max_memory" "max_items" "default_ttl" "cleanup_interval" "compression_enabled" "encryption_enabled" }}
-{{- if or $prunes (hasKey $fields .) }}
+{{- if or $prunes (hasKey $fields .) (hasKey $namespace .) }}
 {{- $settings = omit $settings (printf "CACHE_%s" (upper .)) }}
 {{- end }}
 {{- end }}
