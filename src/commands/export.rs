@@ -60,7 +60,7 @@ fn check(omitted: Option<Omitted>) -> Result<(), Failure> {
 }
 
 /// Summarises an export from its end. Returns `None` if the file is truncated or cannot be read.
-fn summary(path: &FilePath) -> Option<Summary> {
+pub(super) fn summary(path: &FilePath) -> Option<Summary> {
     let (mut file, mut end) = (File::open(path).ok()?, Vec::new());
     file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_BYTES_MAX as u64))).ok()?;
     file.read_to_end(&mut end).ok()?;

@@ -108,23 +108,27 @@ impl ExportFolder {
         file(seconds)
     }
 
-    pub(super) fn newest_backup(&self) -> Result<PathBuf, Failure> {
+    /// Returns the backup that the folder stands for; see [`Self::newest`].
+    pub(super) fn newest_backup(&self, has_items: impl Fn(&Path) -> Option<bool>) -> Result<PathBuf, Failure> {
         let folder = self.folder.display();
-        let newest = self.newest(&[&self.suffix])?;
+        let newest = self.newest(&[&self.suffix], has_items)?;
         newest.ok_or_else(|| Failure::NotFound(format!("{folder} holds no backup named ringhold-TIME.backup")))
     }
 
-    /// Returns the newest file. Fails if it is dated in the future and others are not, because one of those may be newer.
-    fn newest(&self, suffixes: &[&str]) -> Result<Option<PathBuf>, Failure> {
-        let mut files = self.files(suffixes).with_context(|| format!("{} cannot be read", self.folder.display()))?;
+    /// Returns the newest file, or fails if the user may want another one. `has_items` returns `None` for a file that is
+    /// damaged or cannot be read.
+    fn newest(&self, suffixes: &[&str], has_items: impl Fn(&Path) -> Option<bool>) -> Result<Option<PathBuf>, Failure> {
+        let mut older = self.files(suffixes).with_context(|| format!("{} cannot be read", self.folder.display()))?;
+        let Some(newest) = older.pop() else { return Ok(None) };
         let limit = self.new_file(OffsetDateTime::now_utc() + CLOCK_SKEW_MAX);
-        match files.pop() {
-            Some(newest) if newest > limit && files.iter().any(|file| *file <= limit) => Err(Failure::failed(format!(
+        if newest > limit && older.iter().any(|file| *file <= limit) {
+            return Err(Failure::failed(format!(
                 "{} is dated in the future, so it may not be the newest; check the clock, or name a file",
                 newest.display()
-            ))),
-            newest => Ok(newest),
+            )));
         }
+        check_not_emptied(&newest, &older, has_items)?;
+        Ok(Some(newest))
     }
 
     pub(super) fn age_of_newest(&self) -> Option<Duration> {
@@ -223,12 +227,43 @@ impl ExportFolder {
     }
 }
 
-/// Returns the newest export of a namespace in a folder, in either format.
-pub(super) fn newest(folder: &Path, namespace: Option<&str>) -> Result<PathBuf, Failure> {
+/// Returns the newest export of a namespace in a folder, in either format; see [`ExportFolder::newest`].
+pub(super) fn newest(
+    folder: &Path,
+    namespace: Option<&str>,
+    has_items: impl Fn(&Path) -> Option<bool>,
+) -> Result<PathBuf, Failure> {
     let [json, ndjson] =
         [ExportFormat::Json, ExportFormat::Ndjson].map(|format| ExportFolder::new(folder, namespace, format));
-    json.newest(&[&json.suffix, &ndjson.suffix])?.ok_or_else(|| {
+    json.newest(&[&json.suffix, &ndjson.suffix], has_items)?.ok_or_else(|| {
         Failure::NotFound(format!("{} holds no export of the namespace {}", folder.display(), json.prefix))
+    })
+}
+
+/// Fails if the newest file is empty and an older one is not. A schedule that keeps running after a loss leaves such a
+/// folder. The older file is not loaded unasked, because its items may have been removed on purpose.
+fn check_not_emptied(
+    newest: &Path,
+    older: &[PathBuf],
+    has_items: impl Fn(&Path) -> Option<bool>,
+) -> Result<(), Failure> {
+    let has_items = |file: &Path| match fs::metadata(file) {
+        Ok(metadata) if metadata.len() == 0 => Some(false),
+        _ => has_items(file),
+    };
+    if has_items(newest) != Some(false) {
+        return Ok(());
+    }
+    let newest_with = |wanted| older.iter().rfind(|file| has_items(file) == wanted);
+    let (file, finding) = match newest_with(Some(true)) {
+        Some(file) => (Some(file), "holds items"),
+        None => (newest_with(None), "may hold items and cannot be read"),
+    };
+    file.map_or(Ok(()), |file| {
+        Err(Failure::failed(format!(
+            "the newest file in the folder is empty, but the older {} {finding}; name the file that you want",
+            file.display()
+        )))
     })
 }
 
@@ -262,6 +297,26 @@ mod tests {
     }
 
     #[test]
+    fn a_folder_is_refused_only_if_its_newest_file_is_empty_and_an_older_one_is_not() {
+        // Oldest first: `I` has items, `e` has none, `0` has no bytes, and `?` is damaged.
+        let refused = [("IIee", Some(1)), ("I?e", Some(0)), ("?e", Some(0)), ("I0", Some(0))];
+        for (files, named) in refused.into_iter().chain(["e", "0ee", "IeI", "I?"].map(|files| (files, None))) {
+            let folder = tempfile::tempdir().unwrap();
+            let (backups, mut paths) = (ExportFolder::of_backups(folder.path()), Vec::new());
+            for kind in files.chars() {
+                paths.push(backups.unused_file(OffsetDateTime::UNIX_EPOCH));
+                fs::write(paths.last().unwrap(), kind.to_string().replace('0', "")).unwrap();
+            }
+            let has_items = |path: &Path| ["e", "I"].iter().position(|kind| fs::read_to_string(path).unwrap() == *kind);
+            let chosen = backups.newest_backup(|path| has_items(path).map(|at| at == 1));
+            match named {
+                Some(at) => assert!(chosen.unwrap_err().text().contains(paths[at].to_str().unwrap()), "{files}"),
+                None => assert_eq!(chosen.ok(), paths.pop(), "{files}"),
+            }
+        }
+    }
+
+    #[test]
     fn the_newest_exports_of_a_namespace_stay_and_nothing_else_is_touched() {
         let folder = tempfile::tempdir().unwrap();
         let exports = ExportFolder::new(folder.path(), Some("shop"), ExportFormat::Ndjson);
@@ -285,7 +340,7 @@ mod tests {
         let mut expected: Vec<&str> = others.iter().copied().chain(kept).collect();
         expected.sort_unstable();
         assert_eq!(left, expected);
-        assert_eq!(newest(folder.path(), Some("shop")).unwrap(), made[3]);
-        assert!(matches!(newest(folder.path(), None), Err(Failure::NotFound(_))));
+        assert_eq!(newest(folder.path(), Some("shop"), |_| None).unwrap(), made[3]);
+        assert!(matches!(newest(folder.path(), None, |_| None), Err(Failure::NotFound(_))));
     }
 }

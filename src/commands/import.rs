@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 
 use self::rows::Conversion;
 use super::{
+    export,
     export_folder::newest,
     input::{Source, last_line},
     left_out, progress,
@@ -38,7 +39,8 @@ const NDJSON: &str = "application/x-ndjson";
 
 pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     left_out::refuse_backup(&arguments.file)?;
-    let newest = arguments.file.is_dir().then(|| newest(&arguments.file, namespace)).transpose()?;
+    let has_items = |file: &FilePath| export::summary(file).map(|summary| summary.has_items);
+    let newest = arguments.file.is_dir().then(|| newest(&arguments.file, namespace, has_items)).transpose()?;
     let file = newest.as_ref().unwrap_or(&arguments.file);
     let mut source = Source::open(file)?;
     let mut first = source.first_chunk().map_err(|error| unreadable(file, error))?;

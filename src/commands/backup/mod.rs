@@ -95,7 +95,7 @@ pub(super) async fn restore(
 ) -> Result<(), Failure> {
     let RestoreBackupArgs { path, on_conflict, allow_eviction, skip_missing_backends, dry_run } = arguments.clone();
     check_path(&path, namespace)?;
-    let file = if path.is_dir() { ExportFolder::of_backups(&path).newest_backup()? } else { path };
+    let file = if path.is_dir() { ExportFolder::of_backups(&path).newest_backup(file::has_items)? } else { path };
     let api = Retrying::new(client.clone());
     let rules = Rules { on_conflict, allows_eviction: allow_eviction, skips_missing_backends: skip_missing_backends };
     let prepared = Restore::prepare(&api, &file, rules).await;

@@ -41,7 +41,7 @@ async fn a_folder_keeps_the_newest_backups_and_restores_the_newest() {
 }
 
 #[tokio::test]
-async fn empty_files_never_push_out_the_last_one_that_holds_items() {
+async fn empty_files_neither_push_out_nor_hide_the_last_one_that_holds_items() {
     let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
     let api = cluster.api();
     for (folder, save, load) in
@@ -59,6 +59,8 @@ async fn empty_files_never_push_out_the_last_one_that_holds_items() {
             assert!(good.exists() && files().len() == 2, "{save}: {:?}", files());
             assert_says(&said, &["is kept beyond --keep 1"]);
         }
+        let refusal = shell.run(&api, &format!("{load} {folder}"), 1).await;
+        assert_says(&refusal, &["is empty", good.file_name().unwrap().to_str().unwrap()]);
         shell.run(&api, &format!("{load} {}", good.display()), 0).await;
         shell.run(&api, &save, 0).await;
         assert!(!good.exists() && files().len() == 1, "{save}: {:?}", files());

@@ -25,7 +25,7 @@ use ringhold_model::{config::Backend, omitted::Omitted, wire::DATA_KEY_BYTES};
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::{
-    reader::{Part, Reader, summary},
+    reader::{Part, Reader, has_items, summary},
     writer::Writer,
 };
 

@@ -166,6 +166,19 @@ pub(in super::super) fn summary(path: &Path) -> Option<Summary> {
     }
 }
 
+/// Returns whether a backup holds items, without reading beyond the first of them. Returns `None` if it is damaged
+/// before that point, or cannot be read.
+pub(in super::super) fn has_items(path: &Path) -> Option<bool> {
+    let (mut reader, _) = Reader::open(path).ok()?;
+    loop {
+        match reader.block().ok()?.0 {
+            ITEMS => return Some(true),
+            END => return Some(false),
+            _ => {}
+        }
+    }
+}
+
 /// Returns the format version of a supported backup, and otherwise a description of what the file seems to be.
 fn version(first: &[u8]) -> Result<u32, String> {
     let line = first.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
