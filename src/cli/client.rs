@@ -294,6 +294,9 @@ pub(crate) struct ImportArgs {
     /// How to handle keys that already exist
     #[arg(long, value_enum, default_value_t = Conflict::Replace)]
     pub(crate) on_conflict: Conflict,
+    /// Store the items even if that evicts others, or some of their own. Without it, items that do not fit are refused
+    #[arg(long)]
+    pub(crate) allow_eviction: bool,
 }
 
 /// `clear`.

@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 
 use self::rows::Conversion;
 use super::{
+    backup::counted,
     export,
     export_folder::newest,
     input::{Source, last_line},
@@ -70,7 +71,7 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
         None if arguments.key.is_none() => left_out::note_import(),
         None => {}
     }
-    check(&response, file).and(printed)
+    check(&response, file, arguments.allow_eviction).and(printed)
 }
 
 fn unreadable(file: &FilePath, error: std::io::Error) -> anyhow::Error {
@@ -89,7 +90,9 @@ async fn upload(
     let stream = source.into_stream(first).map_err(|error| unreadable(&arguments.file, error))?;
     let stream = stream.inspect_ok(move |chunk| counter.inc(chunk.len() as u64));
 
-    let path = Path::new("/api/cache/import").query("on_conflict", Some(word(&arguments.on_conflict)));
+    let path = Path::new("/api/cache/import")
+        .query("on_conflict", Some(word(&arguments.on_conflict)))
+        .query("on_full", (!arguments.allow_eviction).then_some("refuse"));
     let request = client.request(Method::POST, &path).header(CONTENT_TYPE, content_type);
     let call = client.send_and_read(request.body(Body::wrap_stream(stream)));
     let response = client.with_stall_timeout(|| bar.position(), call).await;
@@ -97,14 +100,17 @@ async fn upload(
     response
 }
 
-/// Fails if the file was truncated, or if any of its items was rejected.
-fn check(response: &ApiResponse, file: &FilePath) -> Result<(), Failure> {
+/// Fails if the file was truncated, if any of its items was rejected, or if items were evicted without permission.
+fn check(response: &ApiResponse, file: &FilePath, allows_eviction: bool) -> Result<(), Failure> {
     let fields = response.fields();
     if fields.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true") {
         let name = format::name(file);
         return Err(Failure::failed(format!(
             "{name} is cut off: it lacks the line that closes an export, so items may be missing"
         )));
+    }
+    if !allows_eviction {
+        check_room(&fields)?;
     }
     let lacks_field =
         |item: &Fields<'_>| item.get("error").is_some_and(|error| reason(error).contains("Field required"));
@@ -120,6 +126,21 @@ fn check(response: &ApiResponse, file: &FilePath) -> Result<(), Failure> {
         }
         Some(count) => Err(Failure::failed(format!("{count} items could not be imported"))),
     }
+}
+
+/// Fails if the router has refused items for lack of room. Its forecast cannot foresee other writers, so evictions are
+/// a failure too.
+fn check_room(outcome: &Fields<'_>) -> Result<(), Failure> {
+    let items = |name| counted(outcome.number(name).unwrap_or(0), "item");
+    let problem = match (outcome.text("refused_by"), outcome.text("evicted_by")) {
+        (Some(limit), _) => format!("{} could not be imported, because {limit}", items("failed_count")),
+        (None, Some(limit)) => format!("the cache reached {limit} and evicted {}", items("evicted_count")),
+        (None, None) => return Ok(()),
+    };
+    Err(Failure::failed(format!(
+        "{problem}. Raise the limit and repeat the import. Unless the limit is a quota, --allow-eviction lets the import evict \
+         items instead"
+    )))
 }
 
 /// Returns the last line of the export file if Ringhold's first release wrote it. In such a file only that line has
@@ -141,7 +162,12 @@ fn summary(response: &ApiResponse) -> String {
     if let Some(skipped) = fields.number("skipped_count").filter(|count| *count > 0) {
         text.push_str(&format!(", {skipped} were there already"));
     }
-    let errors = response.list("errors").unwrap_or_default();
+    let mut errors = response.list("errors").unwrap_or_default();
+    if fields.get("refused_by").is_some() {
+        // The message names the limit, so the items that did not fit would only hide the other errors.
+        let code = |item: &Fields<'_>| item.get("error").and_then(Fields::of).and_then(|error| error.text("code"));
+        errors.retain(|item| code(item).as_deref() != Some("quota_exceeded"));
+    }
     if errors.is_empty() {
         return text;
     }

@@ -3,11 +3,16 @@
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    wait,
 };
 use ringhold_model::{FeatureLevel, config::CacheConfig};
 use serde_json::{Value, json};
 
-use crate::shared;
+use crate::{
+    backup::{Shell, assert_says, fill, finish},
+    shared,
+    small::with_files,
+};
 
 fn strings(count: usize, bytes: usize) -> String {
     (0..count).map(|n| format!("{}\n", json!({"key": format!("k{n}"), "value": "v".repeat(bytes)}))).collect()
@@ -96,4 +101,67 @@ async fn previews_and_refusing_wait_for_the_upgrade() {
     for path in ["/api/cache/import/preview", "/api/cache/import?on_full=refuse"] {
         cluster.api().post_raw(path, strings(1, 1)).await.refused(422, "validation_error");
     }
+}
+
+#[tokio::test]
+async fn the_command_evicts_only_if_it_is_allowed_to() {
+    let config = CacheConfig { max_items: 500, ..CacheConfig::default() };
+    let (cluster, shell) =
+        (Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await, Shell::new());
+    let (api, sessions) = (cluster.api(), cluster.api().in_namespace("sessions"));
+    fill(&sessions, 100).await;
+    std::fs::create_dir(shell.path("exports")).unwrap();
+    let rows: String = (0..900).map(|n| format!("{n}\n")).collect();
+    for (name, text) in [
+        ("few", strings(300, 1)),
+        ("many", strings(900, 1)),
+        ("rows.csv", format!("id\n{rows}")),
+        ("exports/default-20200101T000000Z.ndjson", strings(900, 1)),
+    ] {
+        std::fs::write(shell.path(name), text).unwrap();
+    }
+    shell.run(&api, "import few", 0).await;
+    for line in ["import many", "import rows.csv --key k{id}", "import exports"] {
+        let said = shell.run(&api, line, 1).await;
+        assert_says(&said, &["510 items could not be imported", "max_items=500", "--allow-eviction"]);
+        assert!(said.lines().count() < 10, "{said}");
+        assert_eq!(statistics(&sessions).await["total_items"], 100, "{line}");
+    }
+    shell.run(&api, "import few", 0).await;
+    shell.run(&api, "import many --allow-eviction", 0).await;
+    assert_eq!(statistics(&sessions).await["total_items"], 0);
+}
+
+#[tokio::test]
+async fn cached_values_of_write_through_items_need_room_only_beside_plain_items() {
+    let (cluster, shell) = (Cluster::start_with(with_files()).await, Shell::new());
+    let (api, sessions) = (cluster.api().in_namespace("stored"), cluster.api().in_namespace("sessions"));
+    cluster.api().patch("/api/cache/config", &json!({"max_memory": 1_000_000})).await.ok();
+    api.patch("/api/cache/config", &json!({"strategy": "write_through"})).await.ok();
+    std::fs::write(shell.path("large"), strings(1_200, 2_000)).unwrap();
+    std::fs::write(shell.path("many"), strings(5_000, 1)).unwrap();
+
+    fill(&sessions, 100).await;
+    shell.run(&api, "-n stored import large", 1).await;
+    assert_eq!(statistics(&sessions).await["total_items"], 100);
+
+    sessions.post("/api/cache/clear", &Value::Null).await.ok();
+    shell.run(&api, "-n stored import large", 0).await;
+    assert_eq!(statistics(&api).await["total_items"], 1_200);
+
+    let said = shell.run(&api, "-n stored import many", 1).await;
+    assert_says(&said, &[&format!("Imported {} of 5000", statistics(&api).await["total_items"]), "max_memory"]);
+}
+
+#[tokio::test]
+async fn an_import_that_refuses_outlives_a_node() {
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = std::time::Duration::from_secs(20);
+    let (mut cluster, shell) = (Cluster::start_with(Options { router, ..Options::for_faults() }).await, Shell::new());
+    cluster.settled().await;
+    let (api, victim) = (cluster.api(), cluster.follower().await);
+    std::fs::write(shell.path("items"), strings(6_000, 1)).unwrap();
+    let import = shell.start(api.base(), "import items");
+    wait::until("the first items", async || (statistics(&api).await["total_items"] != 0).then_some(())).await;
+    cluster.nodes[victim].kill();
+    assert_says(&finish(import, 0).await, &["Imported 6000 of 6000"]);
 }

@@ -135,6 +135,14 @@ pub(super) fn limits(
     node.into_iter().chain(own).chain([(LimitScope::Quota, [quota.max_items, quota.max_memory])])
 }
 
+/// Returns the `max_memory` that a node enforces, which its container may have lowered. A space reports it unless it has
+/// its own limits.
+pub(super) fn reported_max_memory(state: &ClusterState, spaces: &[SpaceStats]) -> Option<u64> {
+    let reports_it =
+        |space: &&SpaceStats| space.backend == Backend::Memory && !state.has_own_limits(space.namespace, space.backend);
+    spaces.iter().find(reports_it).map(|space| space.max_memory)
+}
+
 /// Returns the part of a node's `max_items` or `max_memory` that can be filled without an eviction.
 pub(super) const fn usable(setting: u64) -> u64 {
     setting - setting / MARGIN_DIVISOR

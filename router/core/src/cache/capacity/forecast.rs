@@ -3,7 +3,7 @@
 //! The prediction starts from the nodes' statistics, and charges each item to the nodes that hold its range. It cannot foresee the writes
 //! of other clients. It counts values as uncompressed, so it errs on the side of "does not fit".
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use ringhold_model::{
     NamespaceId, NodeId,
@@ -12,7 +12,7 @@ use ringhold_model::{
     members::members,
     structure::{Contents, Structure, size_class},
     value::Kind,
-    wire::{Fault, NewRecord, SpaceStats},
+    wire::{Fault, NewRecord, NodeStats, SpaceStats},
 };
 use ringhold_rpc::Deadline;
 
@@ -33,6 +33,9 @@ const PART_BYTES: u64 = 48;
 const SEAL_BYTES: u64 = 38;
 /// The bytes of a stub, which stays in memory in place of a value that a backend holds.
 const STUB_BYTES: u64 = 25;
+
+/// The pause before nodes are asked again. It is short compared with a failover.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// One limit on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,36 +85,42 @@ pub struct Capacity {
     config: CacheConfig,
     quota: Quota,
     limits: Vec<Limit>,
+    /// For each of `limits`, the number of records that count against it, with or without their values.
+    records: Vec<u64>,
+    /// Whether the nodes may hold items that no backend keeps. The cached values of write-through and write-behind
+    /// items then need room too, because they would evict those.
+    has_plain_items: bool,
 }
 
 impl Cache {
     /// Collects the nodes' limits and current usage. The namespace need not exist.
     ///
     /// # Errors
-    /// A node that is the primary of some range did not respond.
+    /// A node that is the primary of some range did not respond, and was not replaced before the deadline.
     pub async fn capacity(
         &self,
         namespace: NamespaceId,
         backend: Backend,
         deadline: Deadline,
     ) -> Result<Capacity, Failure> {
-        // A node reports a total over all namespaces only for the `memory` backend. For other backends, request the
-        // statistics of every namespace and sum them.
-        let nodes = self.node_stats((backend == Backend::Memory).then_some(namespace), deadline).await;
-        let mut capacity = Capacity::without_nodes(self.dispatcher.view.load_full(), namespace, backend);
-        for (node, stats) in &nodes {
-            match stats {
-                Some(stats) => capacity.add_node(
-                    stats.node,
-                    stats.primary_ranges.into(),
-                    [stats.total_records, stats.total_bytes],
-                    &stats.spaces,
-                ),
-                None if capacity.view.state.primaries_of(*node).next().is_none() => {}
-                None => return Err(Failure::not_applied(Reason::NoAnswer)),
+        // In memory, a node reports its total. That suffices unless the namespace hides the node's limit behind its
+        // own, or it matters which of the items a backend keeps.
+        let view = self.dispatcher.view.load_full();
+        let is_enough = backend == Backend::Memory
+            && !view.state.has_own_limits(namespace, backend)
+            && !view.state.config_of(namespace, backend).0.strategy.is_in_tiers();
+        loop {
+            // A node that hangs must not use up the time in which its ranges fail over.
+            let nodes =
+                self.node_stats(is_enough.then_some(namespace), Deadline::after(deadline.remaining() / 2)).await;
+            if let Some(capacity) = Capacity::of_nodes(self.dispatcher.view.load_full(), namespace, backend, &nodes) {
+                return Ok(capacity);
             }
+            if deadline.remaining() <= RETRY_PAUSE {
+                return Err(Failure::not_applied(Reason::NoAnswer));
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
-        Ok(capacity)
     }
 }
 
@@ -126,15 +135,63 @@ impl Capacity {
         capacity
     }
 
+    /// Returns `None` if the statistics of a primary are missing.
+    fn of_nodes(
+        view: Arc<View>,
+        namespace: NamespaceId,
+        backend: Backend,
+        nodes: &[(NodeId, Option<NodeStats>)],
+    ) -> Option<Self> {
+        let mut capacity = Self::without_nodes(view.clone(), namespace, backend);
+        capacity.has_plain_items = backend == Backend::Memory && !capacity.config.strategy.is_in_tiers();
+        let is_plain = |space: &SpaceStats| {
+            let is_in_memory = backend == Backend::Memory && space.backend == backend && space.items > 0;
+            is_in_memory
+                && view.state.namespaces.contains_key(&space.namespace)
+                && !view.state.config_of(space.namespace, backend).0.strategy.is_in_tiers()
+        };
+        for (node, stats) in nodes {
+            match stats {
+                Some(stats) => {
+                    let total = [stats.total_records, stats.total_bytes];
+                    capacity.add_node(stats.node, stats.primary_ranges.into(), total, &stats.spaces);
+                    capacity.has_plain_items |= stats.spaces.iter().any(is_plain);
+                }
+                None if view.state.primaries_of(*node).next().is_none() => {}
+                None => return None,
+            }
+        }
+        Some(capacity)
+    }
+
     fn without_nodes(view: Arc<View>, namespace: NamespaceId, backend: Backend) -> Self {
         let config = CacheConfig { backend, ..view.state.config_of(namespace, backend).0 };
         let quota = view.state.namespaces.get(&namespace).map(|record| record.quota).unwrap_or_default();
-        Self { view, namespace, config, quota, limits: Vec::new() }
+        Self { view, namespace, config, quota, limits: Vec::new(), records: Vec::new(), has_plain_items: false }
     }
 
     /// Returns whether the nodes compress values, in which case items may need far less than their footprints.
     pub(in crate::cache) const fn is_compressed(&self) -> bool {
         self.config.compression_enabled
+    }
+
+    /// Returns whether the nodes make room only by dropping cached values, which a backend keeps.
+    pub fn drops_only_values(&self) -> bool {
+        self.config.backend == Backend::Memory && self.config.strategy.is_in_tiers() && !self.has_plain_items
+    }
+
+    /// Counts cached values as free room, if nothing else [would be dropped](Self::drops_only_values). The nodes do not
+    /// report the size of items without their values, so each is assumed to have the footprint `typical`.
+    pub fn discount_cached_values(&mut self, typical: Footprint) {
+        if !self.drops_only_values() {
+            return;
+        }
+        for (limit, records) in self.limits.iter_mut().zip(&self.records) {
+            if limit.scope != LimitScope::Quota && !limit.counts_items {
+                // Nodes remove items without values once those fill half of the limit.
+                (limit.used, limit.usable) = (limit.used.min(records * typical.bytes), limit.usable / 2);
+            }
+        }
     }
 
     /// Returns the configured limits, each with the amount that the writes counted by [`Self::charge`] would add.
@@ -163,14 +220,16 @@ impl Capacity {
         let head = HEAD_BYTES + (key.len() + record.metadata.map_or(0, <[u8]>::len) + tags) as u64;
         let seal = if self.config.encryption_enabled { SEAL_BYTES } else { 0 };
         // With write-through and write-behind, a full node drops only the cached value and keeps the item, so only the
-        // item's stub needs room.
+        // item's stub needs room, unless the value would evict a plain item.
         let is_in_tiers = record.strategy.unwrap_or(self.config.strategy).is_in_tiers();
+        let is_stub = is_in_tiers && !self.has_plain_items;
         let block = match record.data_type {
-            _ if is_in_tiers => size_class(head + STUB_BYTES),
+            _ if is_stub => size_class(head + STUB_BYTES),
+            _ if is_in_tiers => size_class(head + STUB_BYTES + record.size() + seal),
             kind if kind.is_structure() => structure_bytes(head, record, seal),
             _ => size_class(head + record.size() + seal),
         };
-        Footprint { items: u64::from(!is_in_tiers), bytes: block + SLOT_BYTES + record.tags.len() as u64 * PART_BYTES }
+        Footprint { items: u64::from(!is_stub), bytes: block + SLOT_BYTES + record.tags.len() as u64 * PART_BYTES }
     }
 
     /// Returns the first limit that a write would exceed.
@@ -205,7 +264,10 @@ impl Capacity {
         };
         let is_shared = |id| Estimator::shares_node_limits(backend, view.state.has_own_limits(id, backend));
         let (part, whole) = (u128::from(primary_ranges), view.ranges().max(1) as u128);
-        for (scope, settings) in estimator::limits(&view.state, namespace, backend) {
+        for (scope, mut settings) in estimator::limits(&view.state, namespace, backend) {
+            if scope == LimitScope::Node && backend == Backend::Memory {
+                settings[1] = estimator::reported_max_memory(&view.state, spaces).unwrap_or(settings[1]);
+            }
             let used = match scope {
                 LimitScope::Node if backend == Backend::Memory => total,
                 LimitScope::Node => held(&is_shared),
@@ -218,6 +280,8 @@ impl Capacity {
                 LimitScope::Quota => (u128::from(setting) * part).div_ceil(whole) as u64,
                 LimitScope::Node | LimitScope::Namespace => estimator::usable(setting),
             });
+            let [records, _] = held(&|id| scope == LimitScope::Node || id == namespace);
+            self.records.resize(self.limits.len(), records);
         }
     }
 

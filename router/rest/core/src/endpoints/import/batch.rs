@@ -183,9 +183,10 @@ impl Import<'_> {
         let writes: Vec<One<'_>> = writes.collect();
         self.api.to_api_error(self.api.cache.await_operations(self.namespace, &&writes[..]).await, CallKind::Write)?;
         self.check_generations()?;
-        for write in &writes {
-            let space = (self.namespace, self.api.backend_now(write.backend));
-            self.evictions.note(&self.api.cache, space, self.api.deadline()).await;
+        for backend in writes.iter().map(|write| self.api.backend_now(write.backend)) {
+            if !self.capacity.drops_only_values(backend) {
+                self.evictions.note(&self.api.cache, (self.namespace, backend), self.api.deadline()).await;
+            }
         }
         let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
             self.summary.record_outcome(self.api, (places[at], writes[at].key), outcome)

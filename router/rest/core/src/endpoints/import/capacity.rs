@@ -41,6 +41,11 @@ impl<'c> CapacityCheck<'c> {
         self.capacities.iter().flat_map(|(backend, capacity)| capacity.limits().iter().map(|limit| (*backend, limit)))
     }
 
+    /// Returns whether the last batch was admitted to a backend whose evictions lose no items.
+    pub(super) fn drops_only_values(&self, backend: Backend) -> bool {
+        self.capacities.get(&backend).is_some_and(Capacity::drops_only_values)
+    }
+
     /// Returns, for each item of a batch, the limit that it would exceed, if any. It fetches fresh statistics from the
     /// nodes.
     pub(super) async fn admit(&mut self, items: &[&ImportItem<'_>]) -> Result<Vec<Option<Limit>>, ApiError> {
@@ -90,7 +95,8 @@ impl<'c> CapacityCheck<'c> {
             let backend = self.api.backend_now(item.set.backend);
             if let Entry::Vacant(entry) = self.capacities.entry(backend) {
                 let capacity = self.api.cache.capacity(self.namespace, backend, self.api.deadline()).await;
-                entry.insert(self.api.to_api_error(capacity, CallKind::Read)?);
+                let capacity = entry.insert(self.api.to_api_error(capacity, CallKind::Read)?);
+                capacity.discount_cached_values(footprint(capacity, item, None, false));
             }
         }
         Ok(())
