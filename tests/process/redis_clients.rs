@@ -1,4 +1,4 @@
-//! Runs real Redis clients from PyPI, and frameworks that use them, against three nodes. The scripts are in
+//! Runs real Redis clients from PyPI, frameworks that use them, and Symfony against three nodes. The scripts are in
 //! `tests/clients`.
 
 use std::{
@@ -8,7 +8,13 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use ringhold_harness::{fleet::Fleet, process::free_address};
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    fleet::Fleet,
+    process::free_address,
+    wait,
+};
+use serde_json::json;
 
 use crate::outside::Killed;
 
@@ -47,6 +53,24 @@ async fn redis_frameworks_work_as_with_redis() {
     let mut clients = Killed(python("frameworks.py", &arguments, Stdio::inherit()));
     let status = clients.0.wait().expect("the clients end");
     assert!(status.success(), "a client got another answer than from Redis");
+}
+
+#[tokio::test]
+#[ignore = "needs PHP, phpredis and Symfony's cache: see .ci/setup"]
+async fn symfony_serves_no_invalidated_item_from_a_cache_that_evicts() {
+    let cluster = Cluster::start_with(Options::default()).await;
+    cluster.settled().await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"max_items": 1_000})).await.ok();
+    let quota = json!({"max_items": 400, "reserved_items": 400, "max_memory": 1 << 20, "reserved_memory": 1 << 20});
+    api.send(api.request(reqwest::Method::PUT, "/api/namespaces/db1/quota").json(&quota)).await.ok();
+    let (program, address) =
+        (concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/symfony.php"), cluster.redis_addresses()[0]);
+    let mut command = Command::new("php");
+    command.arg(program).args([address.ip().to_string(), address.port().to_string()]);
+    let mut php = Killed(command.spawn().expect("PHP is installed"));
+    let status = wait::until("PHP to end", || std::future::ready(php.0.try_wait().expect("a status"))).await;
+    assert!(status.success(), "see above which claim does not hold");
 }
 
 #[tokio::test]

@@ -88,17 +88,6 @@ async fn who_announces_much_and_sends_little_is_closed() {
     assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
 }
 
-#[tokio::test]
-async fn the_eviction_policy_admits_that_keys_without_a_ttl_are_evicted() {
-    let mut client = Client::connect(shared::calm().redis_addresses()[0]).await;
-    assert_eq!(client.call("CONFIG GET maxmemory-policy").await, "[maxmemory-policy allkeys-lru]");
-    for info in ["INFO", "INFO memory"] {
-        assert!(client.call(info).await.contains("maxmemory_policy:allkeys-lru"), "{info}");
-    }
-    let for_symfony = client.call("INFO Memory").await;
-    assert!(for_symfony.contains("maxmemory_policy:volatile-lru"), "its tag-aware adapter would refuse to store");
-}
-
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn the_router_sends_tcp_keepalives() {

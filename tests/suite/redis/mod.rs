@@ -5,6 +5,7 @@ mod command_table;
 mod connections;
 mod data;
 mod differential;
+mod eviction_policy;
 mod field_ttls;
 mod isolation;
 mod large_keys;

@@ -44,7 +44,7 @@ mod transaction;
 
 pub use admission::{Admission, Authentication, ClaimRules, Provider};
 pub use bulk::{FailedRemoval, Removal, Removed};
-pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope};
+pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope, may_evict};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 /// Another name for [`poll_state`].
 pub use cluster::poll_state as watch;

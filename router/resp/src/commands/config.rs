@@ -4,15 +4,19 @@ use std::{fmt::Display, time::Duration};
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply};
-use ringhold_model::{FeatureLevel, cluster::Command, config::Strategy, events::NotifyFlags, pattern::Pattern};
-use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_model::{
+    FeatureLevel, NodeId, cluster::Command, config::Strategy, events::NotifyFlags, key::NO_NAMESPACE, pattern::Pattern,
+    wire::NodeStats,
+};
+use ringhold_router_core::cache::{Permission, Reach, Scope, may_evict};
 use ringhold_rpc::Deadline;
 
-use super::slow_log;
+use super::{info::STATS_TIMEOUT, slow_log};
 use crate::context::Context;
 
 /// The only setting that `CONFIG SET` stores in the cluster state.
 const NOTIFY: &str = "notify-keyspace-events";
+const POLICY: &str = "maxmemory-policy";
 /// How long `CONFIG GET` waits for the newest cluster state.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(300);
 
@@ -33,7 +37,11 @@ pub(super) async fn run(
                 // state. If the nodes cannot be reached, the last known value is good enough.
                 let _ = cx.cache.catch_up(Deadline::after(CATCH_UP_WAIT).earlier(cx.deadline)).await;
             }
-            let mut all = settings(cx);
+            let mut nodes = Vec::new();
+            if patterns.iter().any(|pattern| pattern.matches(POLICY)) {
+                nodes = cx.front.cache.node_stats(None, Deadline::after(STATS_TIMEOUT).earlier(cx.deadline)).await;
+            }
+            let mut all = settings(cx, policy(cx, &nodes));
             all.retain(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name)));
             reply.map(all.len());
             for (name, value) in all {
@@ -91,7 +99,7 @@ async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> 
 }
 
 /// Returns the names and values of the settings that `CONFIG GET` reports.
-fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+fn settings(cx: &Context<'_>, policy: &str) -> Vec<(&'static str, String)> {
     let options = &cx.front.shared.options;
     let fixed = [
         ("appendonly", "no"),
@@ -105,7 +113,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("databases", cx.session.databases().to_string()),
         ("maxclients", options.connections_max.to_string()),
         ("maxmemory", memory_max(cx).to_string()),
-        ("maxmemory-policy", policy(cx).to_owned()),
+        (POLICY, policy.to_owned()),
         (NOTIFY, cx.front.shared.view.load().notify_flags(cx.session.namespace()).to_string()),
         ("proto-max-bulk-len", options.limits.value_bytes.to_string()),
     ]);
@@ -122,14 +130,14 @@ pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
     config.max_memory.saturating_mul(cx.front.shared.view.expected_nodes().len() as u64)
 }
 
-/// Returns the Redis eviction policy that is closest to the configured one. It is never a `volatile` policy, because
-/// those promise to keep keys without a TTL, and every Ringhold policy can evict them.
-pub(super) fn policy(cx: &Context<'_>) -> &'static str {
+/// Returns the Redis eviction policy that is closest to how the selected database is treated. It is never a `volatile`
+/// policy, because those promise to keep keys without a TTL, and every Ringhold policy can evict them. Clients rely on
+/// that promise: Symfony's tag-aware adapter cannot invalidate an item whose tag set was evicted.
+pub(super) fn policy(cx: &Context<'_>, nodes: &[(NodeId, Option<NodeStats>)]) -> &'static str {
     let view = cx.front.shared.view.load();
-    let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
-    let (config, _) = view.state.config_of(namespace, view.default_backend());
-    match config.strategy {
-        _ if config.max_memory == 0 && config.max_items == 0 => "noeviction",
+    let (namespace, backend) = (view.namespace(cx.session.namespace()).unwrap_or(NO_NAMESPACE), view.default_backend());
+    match view.state.config_of(namespace, backend).0.strategy {
+        _ if !may_evict(&view.state, (namespace, backend), nodes) => "noeviction",
         Strategy::Lfu | Strategy::WTinyLfu | Strategy::Auto => "allkeys-lfu",
         _ => "allkeys-lru",
     }

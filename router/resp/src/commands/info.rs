@@ -8,7 +8,11 @@ use std::{collections::BTreeMap, fmt::Write, sync::LazyLock, time::Duration};
 
 use bytes::Bytes;
 use futures_util::future::{OptionFuture, join_all};
-use ringhold_model::{NamespaceId, stats::WINDOW_SECONDS, wire::SpaceStats};
+use ringhold_model::{
+    NamespaceId, NodeId,
+    stats::WINDOW_SECONDS,
+    wire::{NodeStats, SpaceStats},
+};
 use ringhold_router_core::{cache::Filter, usage::ClientProtocol};
 use ringhold_rpc::Deadline;
 
@@ -20,7 +24,7 @@ use super::{
 use crate::context::Context;
 
 /// The timeout for the nodes' statistics. It is short because many clients wait for `INFO` before their first command.
-const STATS_TIMEOUT: Duration = Duration::from_secs(1);
+pub(super) const STATS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of keys sampled per node and database to estimate `expires`. It is small because many clients send `INFO`
 /// when they connect.
@@ -32,11 +36,6 @@ static SYSTEM_MEMORY: LazyLock<u64> = LazyLock::new(|| {
     let kib = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok());
     kib.unwrap_or(0_u64) * 1024
 });
-
-/// The section name, capitalised, that identifies Symfony's `RedisTagAwareAdapter`. That adapter sends `INFO Memory`,
-/// and refuses to store anything under an `allkeys` policy, because its tag sets must not be evicted before their
-/// items. Ringhold does evict them after the items, so the reply to exactly this request reports a `volatile` policy.
-const SYMFONY_SECTION: &str = "Memory";
 
 /// The sections that need statistics from the nodes.
 const NODE_SECTIONS: [&str; 3] = ["memory", "stats", "keyspace"];
@@ -63,11 +62,12 @@ struct ClusterStats {
     spaces: BTreeMap<NamespaceId, SpaceStats>,
     /// The share of each namespace's keys that have a TTL, from 0 to 1.
     expiring: BTreeMap<NamespaceId, f64>,
+    /// The unmerged statistics, including those that the caller may not see.
+    nodes: Vec<(NodeId, Option<NodeStats>)>,
 }
 
 /// Returns the text of the named sections, or of all sections if none is named.
 pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
-    let is_symfony = matches!(names, [name] if name == SYMFONY_SECTION);
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
     let is_named = |section: &str| names.iter().any(|name| name == section);
     // As in Redis, the default sections are all but `commandstats`.
@@ -86,6 +86,7 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     let traffic =
         TRAFFIC_SECTIONS.into_iter().any(is_wanted).then(|| TrafficInfo::collect(cx, is_wanted("cpu"), deadline));
     let (cluster_stats, traffic) = tokio::join!(cluster_stats, OptionFuture::from(traffic));
+    let nodes = cluster_stats.as_ref().map_or(&[][..], |cluster_stats| &cluster_stats.nodes);
     let mut text = String::new();
     for section in wanted() {
         let begin = if text.is_empty() { "" } else { "\r\n" };
@@ -95,13 +96,13 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
         for (name, value) in cluster_stats
             .iter()
             .flat_map(|cluster_stats| stats_lines(cx, section, cluster_stats))
-            .chain(lines(cx, section))
+            .chain(lines(cx, section, nodes))
             .chain(traffic.iter().flat_map(|traffic| traffic.lines(section)))
         {
             let _ = write!(text, "{name}:{value}\r\n");
         }
     }
-    if is_symfony { text.replace("maxmemory_policy:allkeys", "maxmemory_policy:volatile") } else { text }
+    text
 }
 
 /// Estimates the share of a database's keys that have a TTL, from a sample. Returns `None` if the database is empty or
@@ -131,7 +132,7 @@ async fn cluster_stats(cx: &Context<'_>, deadline: Deadline) -> ClusterStats {
             cluster_stats.spaces.entry(space.namespace).or_insert_with(empty).add(space);
         }
     }
-    cluster_stats
+    ClusterStats { nodes, ..cluster_stats }
 }
 
 type Line = (String, String);
@@ -151,7 +152,7 @@ fn byte_lines(name: &str, bytes: u64) -> [Line; 2] {
 }
 
 /// Returns the lines of a section that every authenticated caller may see.
-fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
+fn lines(cx: &Context<'_>, section: &str, nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Line> {
     let shared = &cx.front.shared;
     let (clients, connections) = shared.usage.clients.counts(ClientProtocol::Redis);
     match section {
@@ -179,7 +180,7 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
                 .into_iter()
                 .flatten()
                 .chain([
-                    line("maxmemory_policy", &policy(cx)),
+                    line("maxmemory_policy", &policy(cx, nodes)),
                     line("number_of_cached_scripts", &super::scripts::cached_count(cx)),
                 ])
                 .collect()
