@@ -128,22 +128,25 @@ impl Client {
 
     /// Like [`Self::call`], but returns `None` if the backend named in `path` is not configured.
     pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
-        self.call_unless(method, path, |_, text| explain::is_unconfigured(text)).await
+        self.send_unless(self.request(method, path), |_, text| explain::is_unconfigured(text)).await
     }
 
     /// Like [`Self::call`], but returns `None` if the router is of a release that lacks the route.
     pub(crate) async fn call_if_known(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
-        self.call_unless(method, path, |status, _| status == StatusCode::NOT_FOUND).await
+        self.send_if_known(self.request(method, path)).await
     }
 
-    async fn call_unless(
+    /// Like [`Self::call_if_known`], for a request with a body.
+    pub(crate) async fn send_if_known(&self, request: RequestBuilder) -> Result<Option<ApiResponse>, Failure> {
+        self.send_unless(request, |status, _| status == StatusCode::NOT_FOUND).await
+    }
+
+    async fn send_unless(
         &self,
-        method: Method,
-        path: &Path,
+        request: RequestBuilder,
         is_absent: fn(StatusCode, &str) -> bool,
     ) -> Result<Option<ApiResponse>, Failure> {
-        let request = self.request(method, path).timeout(self.timeout);
-        let response = request.send().await.map_err(|error| self.explain(&error))?;
+        let response = request.timeout(self.timeout).send().await.map_err(|error| self.explain(&error))?;
         let status = response.status();
         let text = response.text().await.map_err(|error| self.explain(&error))?;
         match status.is_success() {

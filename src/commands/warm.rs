@@ -2,18 +2,18 @@
 
 mod copy;
 
-use std::path::Path as FilePath;
+use std::{collections::BTreeMap, path::Path as FilePath};
 
-use reqwest::Method;
-use serde_json::value::RawValue;
+use reqwest::{Method, header::CONTENT_TYPE};
+use serde_json::{json, value::RawValue};
 
 use super::{input, progress};
 use crate::{
     cli::{Output, WarmArgs},
-    client::{Client, Path, reason},
+    client::{ApiResponse, Client, Path, reason},
     failure::Failure,
     fields::Fields,
-    output::{cell, print_line},
+    output::{escaped, print_line},
     terminal::print_note,
 };
 
@@ -21,6 +21,8 @@ use crate::{
 const BATCH_ITEMS_MAX: usize = 500;
 /// The maximum bytes per request, unless a single value is larger. The API's default limit is 8 MiB.
 const BATCH_BYTES_MAX: usize = 4 << 20;
+/// How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit.
+const ATTEMPTS_MAX: u32 = 3;
 const FAILURES_SHOWN_MAX: usize = 10;
 
 pub(super) async fn warm(arguments: &WarmArgs, client: &Client) -> Result<(), Failure> {
@@ -41,24 +43,12 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
     }
     let items: Fields<'_> = serde_json::from_str(&text)
         .map_err(|error| Failure::failed(format!("{shown} is not a JSON object of keys and values: {error}")))?;
-    let path = Path::new("/api/cache/warm").query("backend", arguments.backend.as_deref()).query("ttl", arguments.ttl);
-    let bar = progress::bytes("warm", Some(text.len() as u64));
-    let (mut stored, mut failed, mut evicted, mut evicted_by) = (0, 0, 0, None);
-    for batch in batches(&items) {
-        bar.inc(batch.len() as u64);
-        let response = client.call_with(Method::POST, &path, batch).await?;
-        stored += response.fields().number("successful_count").unwrap_or_default();
-        failed += response.fields().number("failed_count").unwrap_or_default();
-        evicted += response.fields().number("evicted_count").unwrap_or_default();
-        evicted_by = evicted_by.or_else(|| response.fields().text("evicted_by"));
-        let results = response.list("results").unwrap_or_default();
-        for result in results.iter().filter(|result| is_failed(result)).take(FAILURES_SHOWN_MAX) {
-            let key = result.get("key").map(cell).unwrap_or_default();
-            print_note(&format!("{key}: {}", result.get("error").map(reason).unwrap_or_default()));
-        }
-    }
-    bar.finish_and_clear();
+    let mut warming = Warming { arguments, client, requests: 0, evicted: 0, evicted_by: None, failed: Errors::new() };
+    warming.run(&items).await?;
+    let Warming { evicted, evicted_by, failed, .. } = warming;
+    failed.iter().take(FAILURES_SHOWN_MAX).for_each(|(key, reason)| print_note(&format!("{}: {reason}", escaped(key))));
     warn_of_evictions(evicted, evicted_by.as_deref());
+    let (stored, failed) = (items.0.len() - failed.len(), failed.len());
     match client.output {
         Output::Json => print_line(&format!(
             "{{\"total_items\":{},\"successful_count\":{stored},\"failed_count\":{failed},\"evicted_count\":{evicted},\"evicted_by\":{}}}",
@@ -70,9 +60,76 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
     if failed == 0 { Ok(()) } else { Err(Failure::failed(format!("{failed} items could not be stored"))) }
 }
 
+/// The reason for each key that has failed.
+type Errors = BTreeMap<String, String>;
+
+/// The warm-up of a file, and its outcome so far.
+struct Warming<'a> {
+    arguments: &'a WarmArgs,
+    client: &'a Client,
+    requests: u64,
+    evicted: u64,
+    evicted_by: Option<String>,
+    failed: Errors,
+}
+
+impl Warming<'_> {
+    /// Stores the items. Each request checks only its own, so this checks that later requests have not evicted them.
+    async fn run(&mut self, items: &Fields<'_>) -> Result<(), Failure> {
+        let mut evicted = Errors::new();
+        for attempt in 0..ATTEMPTS_MAX {
+            let pending = items.0.iter().filter(|(key, _)| attempt == 0 || evicted.contains_key(key.as_ref()));
+            self.store(&Fields(pending.cloned().collect())).await?;
+            evicted = if self.requests > 1 && self.evicted > 0 { self.check(items).await? } else { Errors::new() };
+            if evicted.is_empty() {
+                break;
+            }
+        }
+        self.failed.append(&mut evicted);
+        Ok(())
+    }
+
+    async fn store(&mut self, items: &Fields<'_>) -> Result<(), Failure> {
+        let WarmArgs { backend, ttl, .. } = self.arguments;
+        let path = Path::new("/api/cache/warm").query("backend", backend.as_deref()).query("ttl", *ttl);
+        let batches = batches(items);
+        let bar = progress::bytes("warm", Some(batches.iter().map(|batch| batch.len() as u64).sum()));
+        for batch in batches {
+            bar.inc(batch.len() as u64);
+            let response = self.client.call_with(Method::POST, &path, batch).await?;
+            self.requests += 1;
+            self.evicted += response.fields().number("evicted_count").unwrap_or_default();
+            self.evicted_by = self.evicted_by.take().or_else(|| response.fields().text("evicted_by"));
+            self.failed.extend(errors(&response)?);
+        }
+        bar.finish_and_clear();
+        Ok(())
+    }
+
+    /// Returns the stored items that have been evicted.
+    async fn check(&self, items: &Fields<'_>) -> Result<Errors, Failure> {
+        let path = Path::new("/api/cache/warm-check").query("backend", self.arguments.backend.as_deref());
+        let stored: Vec<&str> =
+            items.0.iter().map(|(key, _)| key.as_ref()).filter(|key| !self.failed.contains_key(*key)).collect();
+        let mut evicted = Errors::new();
+        for keys in stored.chunks(BATCH_ITEMS_MAX) {
+            let request = self.client.request(Method::POST, &path).header(CONTENT_TYPE, "application/json");
+            // A router of release 0.6.0 lacks the check.
+            let Some(response) = self.client.send_if_known(request.body(json!(keys).to_string())).await? else { break };
+            evicted.extend(errors(&response)?);
+        }
+        Ok(evicted)
+    }
+}
+
+fn errors(response: &ApiResponse) -> Result<Errors, Failure> {
+    let error = |result: &Fields<'_>| Some((result.text("key").unwrap_or_default(), reason(result.get("error")?)));
+    Ok(response.list("results")?.iter().filter_map(error).collect())
+}
+
 fn warn_of_evictions(count: u64, limit: Option<&str>) {
     if let (1.., Some(limit)) = (count, limit) {
-        print_note(&format!("warning: {count} items were evicted meanwhile, because not all fit ({limit})"));
+        print_note(&format!("warning: {count} items were evicted meanwhile, because the cache is full ({limit})"));
     }
 }
 
@@ -88,10 +145,6 @@ fn holds_items(text: &str) -> bool {
         }
         None => first.get().starts_with('['),
     }
-}
-
-fn is_failed(result: &Fields<'_>) -> bool {
-    result.get("success").is_some_and(|success| success.get() == "false")
 }
 
 /// Splits the items into JSON objects that each fit into one request.

@@ -80,12 +80,77 @@ async fn a_warm_up_reports_its_evictions_only_if_it_has_some() {
     assert_eq!((&evicts["evicted_count"], &evicts["evicted_by"]), (&json!(30), &json!("max_items")));
     assert_says(&evicts["message"].to_string(), &["30 were evicted", "max_items is 100"]);
 
-    std::fs::write(shell.path("items.json"), map("c", 170).to_string()).expect("a file");
+    std::fs::write(shell.path("items.json"), map("c", 70).to_string()).expect("a file");
     store(&api, "file", "d", 40).await;
-    for (line, evicted) in [("warm items.json", "170"), ("warm --from file", "40")] {
+    for (line, evicted) in [("warm items.json", "70"), ("warm --from file", "40")] {
         let said = shell.run(&api, line, 0).await;
         assert!(said.lines().any(|line| line.contains(evicted) && line.contains("evicted")), "{said}");
     }
+}
+
+#[tokio::test]
+async fn a_warm_up_fails_for_exactly_those_of_its_items_that_do_not_fit() {
+    let (cluster, shell) = (Cluster::start_with(with_files()).await, Shell::new());
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"backend": "memory", "max_items": 700})).await.ok();
+    let sent = api.post("/api/cache/warm", &map("sent", 900)).await.ok();
+    assert_eq!((&sent["successful_count"], &sent["failed_count"]), (&json!(700), &json!(200)));
+    for result in sent["results"].as_array().expect("a list").iter().step_by(20) {
+        let is_there = api.value(result["key"].as_str().expect("a key")).await.is_some();
+        assert_eq!(result["error"]["code"].as_str(), (!is_there).then_some("quota_exceeded"), "{result}");
+    }
+
+    // Each request of the command fits on its own.
+    std::fs::write(shell.path("many.json"), map("many", 1_100).to_string()).expect("a file");
+    store(&api, "file", "copied", 900).await;
+    for (line, words) in [
+        ("warm many.json", ["700 of 1100", "400 items could not be stored"]),
+        ("warm --from file", ["700 of 900", "200 items could not be stored"]),
+    ] {
+        let said = shell.run(&api, line, 1).await;
+        assert_says(&said, &[words[0], words[1], "does not fit"]);
+    }
+
+    std::fs::write(shell.path("fitting.json"), map("fitting", 700).to_string()).expect("a file");
+    assert_says(&shell.run(&api, "warm fitting.json", 0).await, &["700 of 700"]);
+}
+
+/// Full replicas make their primaries evict a few of the newest items.
+#[tokio::test]
+async fn a_warm_up_that_fits_into_full_nodes_keeps_all_its_items() {
+    let (cluster, shell) = (Cluster::start_with(Options { nodes: 3, ..with_files() }).await, Shell::new());
+    cluster.settled().await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"backend": "memory", "max_items": 1_200})).await.ok();
+    std::fs::write(shell.path("items.json"), map("listed", 1_000).to_string()).expect("a file");
+    store(&api, "file", "copied", 1_000).await;
+    for prefix in ["old", "older"] {
+        store(&api, "memory", prefix, 1_000).await;
+    }
+    assert_eq!(api.post("/api/cache/warm", &map("sent", 1_000)).await.ok()["failed_count"], 0);
+    assert_eq!(count(&api, "sent:*").await, 1_000);
+    for (line, pattern) in [("warm items.json", "listed:*"), ("warm --from file", "copied:*")] {
+        shell.run(&api, line, 0).await;
+        assert_eq!(count(&api, pattern).await, 1_000, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_warmed_item_that_has_expired_or_was_removed_has_still_fit() {
+    let cluster = Cluster::start_with(with_files()).await;
+    let api = cluster.api();
+    api.patch("/api/cache/config", &json!({"max_items": 4})).await.ok();
+    api.post("/api/cache/warm", &json!({"evicted": 1})).await.ok();
+    api.post("/api/cache/warm", &json!({"kept": 1, "deleted": 1, "invalidated": 1})).await.ok();
+    api.post("/api/cache/warm?ttl=1", &json!({"expired": 1})).await.ok();
+    api.post("/api/cache/delete-batch", &json!(["deleted"])).await.ok();
+    api.post("/api/cache/invalidate", &json!({"pattern": "inv*"})).await.ok();
+    wait::until("the expiry", async || api.value("expired").await.is_none().then_some(())).await;
+    let keys = json!(["evicted", "kept", "", "deleted", "invalidated", "expired"]);
+    let checked = api.post("/api/cache/warm-check", &keys).await.ok();
+    let codes: Vec<_> =
+        checked["results"].as_array().expect("a list").iter().map(|one| &one["error"]["code"]).collect();
+    assert_eq!(json!(codes), json!(["quota_exceeded", null, "validation_error", null, null, null]), "{checked}");
 }
 
 /// Removes one group of keys from both backends, in one of the three ways.

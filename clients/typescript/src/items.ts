@@ -266,7 +266,7 @@ export class Items {
     onResponse?: (response: Results) => void,
   ): Promise<Result[]> {
     const texts = entries.map((entry) => JSON.stringify(entry));
-    const repeatable = path === 'get-batch';
+    const repeatable = path === 'get-batch' || path === 'warm-check';
     const results: Result[] = [];
     const errors = new Map<number, RingholdError>();
     const send = async (part: number[]) => {

@@ -12,7 +12,7 @@ import {
   type Key,
   keyPath,
 } from './encoding.js';
-import { apiError, BatchError, type ErrorBody } from './errors.js';
+import { apiError, BatchError, type ErrorBody, type RingholdError } from './errors.js';
 import type { Reply } from './http.js';
 import type { KeySelection } from './items.js';
 import { Management } from './management.js';
@@ -20,6 +20,10 @@ import { type Pairs, pairs } from './structures.js';
 
 /** Allows for the largest readable value with every byte escaped. */
 const LINE_LENGTH_MAX = 1 << 28;
+/** How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit. */
+const WARM_ATTEMPTS = 3;
+
+type KeyErrors = Map<Key, RingholdError>;
 
 export interface WarmOptions extends BackendOptions {
   /** In seconds; 0 means that the items never expire. The default is the cluster's. */
@@ -35,7 +39,7 @@ export interface WarmResult {
   stored: number;
   /** The items that `warmFrom` has left out, such as those that the target already had. */
   skipped: number;
-  /** The items that were evicted meanwhile, which may include warmed ones. It is undefined if the router does not say. */
+  /** The items that were evicted to make room. It is undefined if the router does not say. */
   evicted: number | undefined;
 }
 
@@ -54,20 +58,42 @@ interface Progress {
 }
 
 export class Transfer extends Management {
-  /** Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail. */
+  /** Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail or do not fit. */
   async warm(values: Pairs<unknown>, { ttl, backend }: WarmOptions = {}): Promise<WarmResult> {
     const byName = new Map(pairs(values).map(([key, value]) => [encodeKey(key), { key, value }]));
-    const entries = [...byName].map(([name, { value }]) => {
+    const entries = [...byName].map(([name, { key, value }]) => {
       if (encodeValue(value).data_type) throw new TypeError('warm takes JSON values; store bytes with setMany');
-      return { [name]: value };
+      return { key, name, entry: { [name]: value } };
     });
-    const keys = [...byName.values()].map(({ key }) => key);
-    let evicted = 0;
-    const request = this.sendBatch('warm', keys, entries, { ttl, backend }, (response) => {
-      evicted += response.evicted_count ?? Number.NaN;
+    const evictions: number[] = [];
+    const store = async () => {
+      let [pending, errors, lost]: [typeof entries, KeyErrors, KeyErrors] = [entries, new Map(), new Map()];
+      for (let attempt = 0; attempt < WARM_ATTEMPTS && pending.length > 0; attempt++) {
+        const [keys, bodies] = [pending.map(({ key }) => key), pending.map(({ entry }) => entry)];
+        const request = this.sendBatch('warm', keys, bodies, { ttl, backend }, (response) => {
+          evictions.push(response.evicted_count ?? Number.NaN);
+        });
+        errors = new Map([...errors, ...(await keyErrors(request))]);
+        // Each request checks only its own items, and a later one may have evicted them.
+        const stored = entries.filter(({ key }) => !errors.has(key));
+        if (evictions.length > 1 && evictions.some(Boolean)) lost = await this.evicted(stored, backend);
+        pending = entries.filter(({ key }) => lost.has(key));
+      }
+      const failed = [...errors, ...lost].map(([key, error]) => ({ key, error }));
+      if (failed.length > 0) throw new BatchError(failed);
+    };
+    await this.writing([...byName.keys()], store(), backend);
+    const evicted = evictions.reduce((sum, count) => sum + count, 0);
+    return { stored: entries.length, skipped: 0, evicted: Number.isNaN(evicted) ? undefined : evicted };
+  }
+
+  private evicted(stored: { key: Key; name: string }[], backend?: Backend): Promise<KeyErrors> {
+    const [keys, names] = [stored.map(({ key }) => key), stored.map(({ name }) => name)];
+    return keyErrors(this.sendBatch('warm-check', keys, names, { backend })).catch((error) => {
+      // A router of release 0.6.0 lacks the check.
+      if (error.status === 404) return new Map();
+      throw error;
     });
-    await this.writing([...byName.keys()], request, backend);
-    return { stored: keys.length, skipped: 0, evicted: Number.isNaN(evicted) ? undefined : evicted };
   }
 
   /** Copies the items that `backend` lacks from `source`. Throws a `BatchError`, with up to 100 keys, if some fail. */
@@ -99,6 +125,17 @@ export class Transfer extends Management {
       const [key, value, metadata] = [decodeText(record.key), decodeValue<T>(record), record.metadata ?? {}];
       yield { key, value, version, ttl, tags: metadata.tags ?? [], metadata, backend, strategy, record };
     }
+  }
+}
+
+/** Returns the error of each key that fails in a batch. */
+async function keyErrors(batch: Promise<unknown>): Promise<KeyErrors> {
+  try {
+    await batch;
+    return new Map();
+  } catch (error) {
+    if (error instanceof BatchError) return new Map(error.errors.map((one) => [one.key, one.error]));
+    throw error;
   }
 }
 

@@ -298,7 +298,7 @@ class Items:
         self, path: str, entries: Mapping[K, object], params: Mapping[str, object], on_response: Callable[[Any], None] = lambda _: None
     ) -> dict[K, Any]:
         """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
-        pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path == "get-batch"
+        pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path in ("get-batch", "warm-check")
         results, errors = dict[K, Any](), dict[Key, RingholdError]()
 
         async def send(keys: Sequence[K]) -> list[Any]:
@@ -320,7 +320,7 @@ class Items:
                     raise
                 for key, entry in zip(keys, responses, strict=True):
                     if entry["success"]:
-                        results[key] = entry["result"]
+                        results[key] = entry.get("result")
                         errors.pop(key, None)
                     else:
                         errors[key] = api_error(entry["error"])

@@ -1,17 +1,19 @@
 """The calls that warm the cache and export its items."""
 
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._encoding import Backend, Item, Key, decode_json, decode_text, encode_key, encode_value, given, item_fields, key_path
-from ._errors import api_error, batch_error
+from ._errors import BatchError, RingholdError, api_error, batch_error
 from ._http.messages import Response
 from ._items import Items, K
 
 _LINE_BYTES_MAX = 1 << 28
 """Allows for the largest readable value with every byte escaped."""
+_WARM_ATTEMPTS = 3
+"""How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -22,7 +24,7 @@ class WarmResult:
     skipped: int
     """The items that `warm_from` has left out, such as those that the target already had."""
     evicted: int | None
-    """The items that were evicted meanwhile, which may include warmed ones. It is None if the router does not say."""
+    """The items that were evicted to make room. It is None if the router does not say."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -36,16 +38,33 @@ class ExportedItem(Item):
 
 class Transfer(Items):
     async def warm(self, values: Mapping[K, object], *, ttl: int | None = None, backend: Backend | None = None) -> WarmResult:
-        """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail."""
+        """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail or do not fit."""
         keys, evictions = {encode_key(key): key for key in values}, list[Any]()
         if any("data_type" in encode_value(value) for value in values.values()):
             raise TypeError("warm takes JSON values; store bytes with set_many")
         entries = {key: {name: values[key]} for name, key in keys.items()}
+        pending, errors, lost = entries, dict[Key, RingholdError](), dict[Key, RingholdError]()
         with self._writing(keys, backend):
-            await self._batch(
-                "warm", entries, given(ttl=ttl, backend=backend), lambda response: evictions.append(response.get("evicted_count"))
-            )
+            for _ in range(_WARM_ATTEMPTS):
+                errors |= await _key_errors(
+                    self._batch("warm", pending, given(ttl=ttl, backend=backend), lambda body: evictions.append(body.get("evicted_count")))
+                )
+                # Each request checks only its own items, and a later one may have evicted them.
+                if len(evictions) > 1 and any(evictions):
+                    lost = await self._evicted({key: name for name, key in keys.items() if key not in errors}, backend)
+                if not (pending := {key: entry for key, entry in entries.items() if key in lost}):
+                    break
+        if errors := errors | lost:
+            raise batch_error(errors, len(errors), len(entries))
         return WarmResult(stored=len(entries), skipped=0, evicted=None if None in evictions else sum(evictions))
+
+    async def _evicted(self, names: Mapping[K, str], backend: Backend | None) -> dict[Key, RingholdError]:
+        try:
+            return await _key_errors(self._batch("warm-check", names, given(backend=backend)))
+        except RingholdError as error:
+            if error.status == 404:  # A router of release 0.6.0 lacks the check.
+                return {}
+            raise
 
     async def warm_from(
         self, source: Backend, *, backend: Backend | None = None, pattern: str | None = None, items_per_second: int | None = None
@@ -71,6 +90,15 @@ class Transfer(Items):
             async for line in lines:
                 if "success" not in line:
                     yield ExportedItem(key=decode_text(line["key"]), record=line, **item_fields(line))
+
+
+async def _key_errors(batch: Awaitable[object]) -> dict[Key, RingholdError]:
+    """Returns the error of each key that fails in a batch."""
+    try:
+        await batch
+    except BatchError as error:
+        return dict(error.errors)
+    return {}
 
 
 async def _lines(response: Response) -> AsyncGenerator[Any, None]:

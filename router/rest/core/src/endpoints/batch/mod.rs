@@ -57,17 +57,16 @@ pub(crate) async fn set_batch(
     for set in items.iter_mut().flatten() {
         api.downgrade_stale_ttl(set).await?;
     }
-    let (results, coverage) = store(api, caller, request.parsed.namespace()?, &items, &&items[..]).await?;
+    let (results, coverage) = store(api, caller, request.parsed.namespace()?, &items).await?;
     Ok(ItemResponse::covered(coverage, results.into_writes(&coverage)))
 }
 
-/// Runs `writes`, which store `items` in `namespace`, and returns the result of each item.
-pub(super) async fn store(
+/// Stores `items` in `namespace`, and returns the result of each item.
+async fn store(
     api: &ApiState,
     caller: &Caller,
     namespace: &str,
     items: &[SetItem<'_>],
-    writes: &dyn Operations,
 ) -> Result<(Results, Coverage), ApiError> {
     let (mut writer, mut default) = (BatchWriter::new(items), None);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
@@ -81,7 +80,7 @@ pub(super) async fn store(
         }
     };
     let call = Call { caller, namespace, reads: Reads::Fresh, deadline: api.deadline() };
-    let coverage = api.to_api_error(api.cache.run(call, writes, &mut on_outcome).await, CallKind::Write)?;
+    let coverage = api.to_api_error(api.cache.run(call, &items, &mut on_outcome).await, CallKind::Write)?;
     Ok((writer.finish(), coverage_counts(&coverage)))
 }
 

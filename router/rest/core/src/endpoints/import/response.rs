@@ -122,6 +122,16 @@ impl Imported {
         }
     }
 
+    /// Records the failure of an item that has been counted as stored or skipped.
+    pub(crate) fn fail_after_all(&mut self, item: u64, key: &str, error: ApiError) {
+        match (self.counts.stored, self.counts.skipped) {
+            (0, 0) => return,
+            (0, _) => self.counts.skipped -= 1,
+            _ => self.counts.stored -= 1,
+        }
+        self.fail(item, Some(key), error);
+    }
+
     /// Records an item that was not stored because it would have exceeded `limit`.
     pub(super) fn refuse(&mut self, item: u64, key: &str, limit: &Limit) {
         let (name, Limit { setting, node, .. }) = (name_of(limit), limit);

@@ -3,6 +3,9 @@
 //! The response streams one line of counts after each page, and ends with a summary like an import's. The job stops
 //! when the client stops reading. Items that the target already has are kept, so nothing newer is overwritten. Clearing
 //! either backend ends the job. This file lists the keys, and `copy` copies their items.
+//!
+//! If the target has evicted anything meanwhile, further passes list the keys again, check that their items are still there,
+//! and copy those that are not. The last pass fails them instead. That needs no memory for the keys of the first pass.
 
 use std::{sync::Arc, time::Duration};
 
@@ -19,13 +22,16 @@ use ringhold_model::{
     wire::{Action, ScanContent},
 };
 use ringhold_router_core::cache::{
-    Coverage, Entry, Evictions, Failure, Filter, Item, One, PageRequest, Permission, Reach, Scope,
+    Coverage, Entry, Evicted, Evictions, Failure, Filter, Item, One, PageRequest, Permission, Reach, Scope,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
 
-use super::copy::Copier;
+use super::{
+    check::{ATTEMPTS_MAX, Finding, does_not_fit, examine},
+    copy::Copier,
+};
 use crate::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, JsonResponse, Nothing, word},
@@ -42,12 +48,15 @@ use crate::{
 const PAGE_ITEMS: u32 = 500;
 /// The maximum bytes of values in one batch of writes. A larger item is stored in a batch of its own.
 const BATCH_BYTES: usize = 1024 * 1024;
+/// A pass copies at most one in this many items again, besides one page. If more were evicted, the items do not fit.
+const REPEATED_PARTS: u64 = 10;
 /// The maximum of the `items_per_second` parameter.
 const PACE_MAX: u32 = 1_000_000;
 
 pub(in crate::endpoints) fn definitions() -> [Endpoint; 1] {
     let about = "Copies the items of one backend into another, such as from a database into memory, with their remaining TTLs. Existing \
-        items in the target are kept. Copying stops if the client stops reading the response.";
+        items in the target are kept. Other items may be evicted, but an item of the source that is evicted meanwhile fails. \
+        Copying stops if the client stops reading the response.";
     let progress = "One line of running counts after each page of items. The last line has the format of an import's \
         response. If the copy ends early, the last line has `success: false` and an `error` instead.";
     let counts = |stored, skipped| Counts { stored, skipped, ..Counts::default() };
@@ -116,6 +125,16 @@ fn line(value: &impl Serialize) -> Vec<u8> {
     out
 }
 
+/// One listing of the source's keys.
+#[derive(Default)]
+struct Pass {
+    /// The number of earlier passes. The first pass copies, and the others check.
+    number: u32,
+    /// The number of keys that it has checked, and of the items that it has copied again.
+    checked: u64,
+    repeated: u64,
+}
+
 struct Warming {
     api: Arc<ApiState>,
     /// The namespace, or `None` if it does not exist yet.
@@ -128,10 +147,17 @@ struct Warming {
     /// The limit in items per second, if any.
     pace: Option<u32>,
     began: Instant,
+    /// The same moment as a Unix time in milliseconds.
+    began_ms: u64,
     /// The number of matching items in the source at the start.
     total: u64,
     summary: Imported,
     evictions: Evictions,
+    /// The evictions up to the end of the latest pass.
+    evicted: Option<Evicted>,
+    pass: Pass,
+    /// The number of items that were read from the source, which `pace` limits.
+    read: u64,
     coverage: Coverage,
     /// The key hash at which the scan continues, or `None` once it has finished.
     from_hash: Option<u64>,
@@ -155,9 +181,13 @@ async fn warm_from(api: Arc<ApiState>, input: Input<Nothing, WarmFromParams>) ->
         pattern: input.query.pattern,
         pace: input.query.items_per_second,
         began: Instant::now(),
+        began_ms: api.shared.view.agreed_ms(),
         total: 0,
         summary: Imported::default(),
         evictions: Evictions::default(),
+        evicted: None,
+        pass: Pass::default(),
+        read: 0,
         coverage: api.full_coverage(),
         from_hash: namespace.map(|_| 0),
         is_finished: false,
@@ -188,7 +218,7 @@ impl Warming {
         Ok(())
     }
 
-    /// Copies the next page and returns its line of the response. Returns `None` after the last line.
+    /// Copies or checks the next page and returns its line of the response. Returns `None` after the last line.
     async fn next(&mut self) -> Option<Bytes> {
         if self.is_finished {
             return None;
@@ -202,11 +232,7 @@ impl Warming {
         if let Err(error) = page {
             return Some(line(&Ended { success: false, error, counts }).into());
         }
-        let evicted = match self.namespace {
-            Some(namespace) => self.evictions.since(&self.api.cache, namespace, self.api.deadline()).await,
-            None => None,
-        };
-        let summary = std::mem::take(&mut self.summary).finish(evicted);
+        let summary = std::mem::take(&mut self.summary).finish(self.evicted);
         let mut last = Covered(summary, coverage_counts(&self.coverage)).json();
         last.push(b'\n');
         Some(last.into())
@@ -215,22 +241,60 @@ impl Warming {
     async fn page(&mut self) -> Result<(), ApiError> {
         let (Some(namespace), Some(from_hash)) = (self.namespace, self.from_hash) else { return Ok(()) };
         if let Some(pace) = self.pace {
-            let seen = self.summary.counts.total() as f64;
-            sleep_until(self.began + Duration::from_secs_f64(seen / f64::from(pace))).await;
+            sleep_until(self.began + Duration::from_secs_f64(self.read as f64 / f64::from(pace))).await;
         }
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
         let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
         let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Info };
         let page = self.api.cache.page(request, self.api.deadline()).await;
         let page = page.map_err(|failure| self.api.error(&failure, CallKind::Read))?;
-        let mut rest = &page.entries[..];
-        while !rest.is_empty() {
-            let (batch, more) = rest.split_at(batch_of(rest));
-            self.copy(namespace, batch).await?;
-            rest = more;
-        }
         self.coverage.join(&page.coverage);
         self.from_hash = page.next_hash;
+        match self.pass.number {
+            0 => self.copy_all(namespace, &page.entries).await?,
+            _ => self.check(namespace, page.entries).await?,
+        }
+        self.choose_pass(namespace).await;
+        Ok(())
+    }
+
+    /// Starts another pass if this one has ended and may have evicted items, or if copying again is hopeless.
+    async fn choose_pass(&mut self, namespace: NamespaceId) {
+        let is_hopeless = self.pass.repeated > self.total / REPEATED_PARTS + u64::from(PAGE_ITEMS);
+        let has_copied = self.pass.number == 0 || self.pass.repeated > 0;
+        if is_hopeless || (self.from_hash.is_none() && has_copied) {
+            self.evicted = self.evictions.since(&self.api.cache, namespace, self.api.deadline()).await.or(self.evicted);
+            self.from_hash = self.evicted.map(|_| 0);
+            self.pass =
+                Pass { number: if is_hopeless { ATTEMPTS_MAX } else { self.pass.number + 1 }, ..Pass::default() };
+        }
+    }
+
+    /// Copies the items that the target has evicted again, or in the last pass counts them as failed. It does not matter
+    /// whether they were copied or were there already.
+    async fn check(&mut self, namespace: NamespaceId, entries: Vec<Entry>) -> Result<(), ApiError> {
+        let keys: Vec<&str> = entries.iter().map(Entry::key).collect();
+        let (findings, mut evicted) =
+            (examine(&self.api, (namespace, self.target), &keys, self.began_ms).await, Vec::new());
+        for (entry, finding) in entries.into_iter().zip(findings) {
+            self.pass.checked += 1;
+            match finding {
+                Finding::Fits => {}
+                Finding::Unchecked(error) => return Err(error),
+                Finding::Evicted if self.pass.number < ATTEMPTS_MAX => evicted.push(entry),
+                Finding::Evicted => self.summary.fail_after_all(self.pass.checked, entry.key(), does_not_fit()),
+            }
+        }
+        self.pass.repeated += evicted.len() as u64;
+        self.copy_all(namespace, &evicted).await
+    }
+
+    async fn copy_all(&mut self, namespace: NamespaceId, mut entries: &[Entry]) -> Result<(), ApiError> {
+        while !entries.is_empty() {
+            let (batch, more) = entries.split_at(batch_of(entries));
+            self.copy(namespace, batch).await?;
+            entries = more;
+        }
         Ok(())
     }
 
@@ -251,7 +315,10 @@ impl Warming {
         let keys = entries.iter().map(|entry| entry.key().to_owned()).collect();
         let batch = Copier { api: api.clone(), namespace, source, target }.copy(keys).map(Ok);
         let outcomes = api.transactions.run(BATCH_BYTES, api.deadline(), CallKind::Write, batch).await?;
-        for (key, outcome) in api.to_api_error(outcomes, CallKind::Read)? {
+        self.read += entries.len() as u64;
+        let outcomes = api.to_api_error(outcomes, CallKind::Read)?;
+        // Later passes copy items that are counted already, and the next pass finds those for which that fails.
+        for (key, outcome) in outcomes.iter().filter(|_| self.pass.number == 0) {
             let item = (self.summary.counts.total() + 1, key.as_str());
             self.summary.record_outcome(api, item, outcome.map(Item::borrow, Failure::clone));
         }

@@ -1,5 +1,9 @@
 //! The `warm` endpoint: stores many keys and values with the same settings.
+//!
+//! A warm-up may evict other items. Those of its own that `check` finds evicted are stored again, and fail if that does
+//! not help.
 
+mod check;
 mod copy;
 pub(super) mod from_backend;
 pub(super) mod schemas;
@@ -7,28 +11,36 @@ pub(super) mod schemas;
 use std::sync::Arc;
 
 use http::Method;
-use ringhold_model::{config::Backend, key::NO_NAMESPACE, wire::Ttl};
-use ringhold_router_core::cache::{Caller, Evictions, Permission, Reach, Scope, WarmUp};
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    key::NO_NAMESPACE,
+    wire::{Action, Ttl},
+};
+use ringhold_router_core::cache::{
+    Call, Caller, Evictions, Operations, Outcome, Permission, Reach, Reads, Scope, Subject, WarmUp,
+};
 use ringhold_rpc::Deadline;
 use serde::Deserialize;
 use serde_json::json;
 
+use self::check::{ATTEMPTS_MAX, Finding, examine};
 use super::{
     batch::{
         request::{SetItem, parse_warm},
         response::Results,
-        store,
     },
     items::BATCH,
-    set::route::stored,
+    set::{response::Stored, route::stored},
 };
 use crate::{
     context::{
         origin::admitted_caller,
-        state::{ApiState, namespace_name},
+        state::{ApiState, coverage_counts, namespace_name},
     },
+    coverage::Coverage,
     definition::{Endpoint, EndpointBuilder, Input, Raw, word},
-    error::ApiError,
+    error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, body},
         operation::covered,
@@ -41,14 +53,15 @@ use crate::{
 /// A node has this part of a request's timeout to report its evictions.
 const COUNTERS_TIMEOUT_DIVISOR: u32 = 5;
 
-pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
+pub(super) fn definitions(limits: &Limits) -> [Endpoint; 2] {
     let mut results = Results::new(2);
     ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
     let example = body(|out| out.extend(results.into_warmed(None, &COVERAGE)));
     let items =
         json!({"config:app": {"version": "1.0.0", "features": ["auth", "api"]}, "stats:daily": {"users": 1000}});
     let about = "Stores the keys and values of one JSON object. Data types are inferred, and whatever no query \
-        parameter sets takes its default.";
+        parameter sets takes its default. Other items may be evicted for them. An item that is evicted for another one \
+        of the same request fails.";
     let ttl = schema::count("").maximum(Some(limits.ttl_seconds));
     let endpoint =
         EndpointBuilder::new(Method::POST, "/api/cache/warm", Permission::Granted(Scope::Write, Reach::Keys), warm)
@@ -63,7 +76,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 1] {
             .backend_param()
             .required_raw_body("WarmRequest", items)
             .responds_with(covered("The result for each item.", "WarmResponse", example), BATCH);
-    [endpoint]
+    [endpoint, check::definition()]
 }
 
 #[derive(Deserialize)]
@@ -97,9 +110,105 @@ async fn store_warmed(
     // The writes may create the namespace. Until then, its counters are zero.
     let id = || api.shared.view.load().namespace(namespace).unwrap_or(NO_NAMESPACE);
     let soon = || Deadline::after(api.deadline().remaining() / COUNTERS_TIMEOUT_DIVISOR);
-    let mut evictions = Evictions::default();
-    evictions.note(&api.cache, (id(), api.backend_now(backend)), soon()).await;
-    let (results, coverage) = store(api, caller, namespace, items, &WarmUp(&items)).await?;
-    let evicted = evictions.since(&api.cache, id(), soon()).await;
-    Ok(ItemResponse::covered(coverage, results.into_warmed(evicted, &coverage)))
+    let (backend, mut evictions) = (api.backend_now(backend), Evictions::default());
+    evictions.note(&api.cache, (id(), backend), soon()).await;
+    let call = Call { caller, namespace, reads: Reads::Fresh, deadline: api.deadline() };
+    let mut batch = Batch { api, call, backend, items, outcomes: items.iter().map(|_| None).collect() };
+    let coverage = batch.store(&vec![true; items.len()]).await?;
+    let mut evicted = evictions.since(&api.cache, id(), soon()).await;
+    if evicted.is_some() && batch.store_evicted(id()).await {
+        evicted = evictions.since(&api.cache, id(), soon()).await.or(evicted);
+    }
+    Ok(ItemResponse::covered(coverage, batch.into_results().into_warmed(evicted, &coverage)))
+}
+
+/// The items of one request, and their outcomes so far.
+struct Batch<'b> {
+    api: &'b ApiState,
+    call: Call<'b>,
+    backend: Backend,
+    items: &'b [SetItem<'b>],
+    /// The latest outcome of each item, or `None` if the item is invalid.
+    outcomes: Vec<Option<Result<Stored, ApiError>>>,
+}
+
+/// Some of the items of a batch.
+struct Chosen<'c> {
+    items: &'c [SetItem<'c>],
+    is_chosen: &'c [bool],
+}
+
+impl Batch<'_> {
+    async fn store(&mut self, is_chosen: &[bool]) -> Result<Coverage, ApiError> {
+        let Self { api, backend, items, .. } = *self;
+        let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
+            self.outcomes[at] = items[at].as_ref().ok().map(|set| match outcome {
+                Outcome::Stored { version, ttl_ms, strategy, copies } => {
+                    Ok(Stored { size: set.value.len() as u64, ttl_ms, backend, strategy, version, copies })
+                }
+                outcome => Err(api.unexpected(Some(outcome), CallKind::Write)),
+            });
+        };
+        let coverage = api.cache.run(self.call, &WarmUp(&Chosen { items, is_chosen }), &mut on_outcome).await;
+        Ok(coverage_counts(&api.to_api_error(coverage, CallKind::Write)?))
+    }
+
+    /// Stores the evicted items again, and fails those that keep being evicted. Returns whether there were any.
+    async fn store_evicted(&mut self, namespace: NamespaceId) -> bool {
+        for attempt in 1..=ATTEMPTS_MAX {
+            let is_evicted = self.fail_evicted(namespace).await;
+            if !is_evicted.contains(&true) {
+                return attempt > 1;
+            }
+            if attempt < ATTEMPTS_MAX && self.store(&is_evicted).await.is_err() {
+                break;
+            }
+        }
+        true
+    }
+
+    /// Fails the stored items that are not known to be there, and returns for each item whether it was evicted.
+    async fn fail_evicted(&mut self, namespace: NamespaceId) -> Vec<bool> {
+        let is_stored = |(at, _): &(usize, _)| matches!(self.outcomes[*at], Some(Ok(_)));
+        let stored = self.items.iter().enumerate().filter(is_stored);
+        let (places, keys): (Vec<usize>, Vec<&str>) =
+            stored.filter_map(|(at, item)| Some((at, &*item.as_ref().ok()?.key))).unzip();
+        let mut is_evicted = vec![false; self.items.len()];
+        for (at, finding) in places.into_iter().zip(examine(self.api, (namespace, self.backend), &keys, 0).await) {
+            is_evicted[at] = matches!(finding, Finding::Evicted);
+            if let Some(error) = finding.into_error() {
+                self.outcomes[at] = Some(Err(error));
+            }
+        }
+        is_evicted
+    }
+
+    fn into_results(self) -> Results {
+        let mut results = Results::new(self.items.len());
+        for (item, outcome) in self.items.iter().zip(self.outcomes) {
+            match (item, outcome) {
+                (Ok(set), Some(Ok(stored))) => results.stored(&set.key, &stored),
+                (Ok(set), Some(Err(error))) => results.failed(Some(&set.key), &error),
+                (Ok(set), None) => {
+                    results.failed(Some(&set.key), &self.api.unexpected(None::<Outcome<'_>>, CallKind::Write))
+                }
+                (Err(fault), _) => results.failed(fault.key.as_deref(), &fault.error),
+            }
+        }
+        results
+    }
+}
+
+impl Operations for Chosen<'_> {
+    fn places(&self) -> usize {
+        self.items.len()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.items.subject(at).filter(|_| self.is_chosen[at])
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        self.items.action(at).filter(|_| self.is_chosen[at])
+    }
 }

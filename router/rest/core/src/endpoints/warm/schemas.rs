@@ -1,12 +1,13 @@
 //! The OpenAPI schemas of `warm`.
 
 use crate::{
-    openapi::schema::{AnySchema, Named, map, named},
+    openapi::schema::{AnySchema, Named, any, any_of, list, map, named},
     parse::Limits,
 };
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
     all.push(("WarmRequest", warm(limits)));
+    all.push(("WarmCheckRequest", warmed_keys(limits)));
 }
 
 fn warm(limits: &Limits) -> AnySchema {
@@ -17,4 +18,11 @@ fn warm(limits: &Limits) -> AnySchema {
     )
     .max_properties(Some(limits.batch_items))
     .into()
+}
+
+fn warmed_keys(limits: &Limits) -> AnySchema {
+    let other = any("Any other value is reported as a failed entry and does not affect the others.");
+    list("The keys that the warm-up has stored.", any_of("", [named("Key"), other.into()]))
+        .max_items(Some(limits.batch_items))
+        .into()
 }
