@@ -36,6 +36,9 @@ pub(crate) struct RestoreBackupArgs {
     /// Leave out the items of backends that the nodes do not have or cannot reach
     #[arg(long)]
     pub(crate) skip_missing_backends: bool,
+    /// Leave out the backup's API keys. Those that this cluster has revoked are always left out
+    #[arg(long)]
+    pub(crate) skip_api_keys: bool,
     /// Verify the backup and check the cluster, but change nothing
     #[arg(long)]
     pub(crate) dry_run: bool,

@@ -194,7 +194,12 @@ async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> 
 /// Restores the snapshot.
 async fn load(api: &Retrying, file: &Path, cancel: &CancellationToken) -> Result<Loaded, Failure> {
     // Skip existing items, because those that survived in a backend are as new as the snapshot's.
-    let rules = Rules { on_conflict: Some(Conflict::Skip), allows_eviction: true, skips_missing_backends: true };
+    let rules = Rules {
+        on_conflict: Some(Conflict::Skip),
+        allows_eviction: true,
+        skips_missing_backends: true,
+        skips_api_keys: false,
+    };
     let prepared = cancel.run_until_cancelled(Restore::prepare(api, file, rules)).await;
     let Some(prepared) = prepared else { return Ok(Loaded::Cancelled) };
     let mut restore = prepared?;

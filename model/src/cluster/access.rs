@@ -109,7 +109,7 @@ pub enum AccessCommand {
         per_minute: u32,
     },
     /// Restores an API key from a backup, with all its secrets. An existing key with this id stays unchanged, so that a
-    /// secret which was rotated away does not become valid again.
+    /// secret which was rotated away does not become valid again. A key that was revoked is rejected.
     Restore {
         /// The key's original id.
         id: KeyId,

@@ -32,6 +32,7 @@ mod proposer;
 mod quota;
 mod replaced;
 mod reservation;
+mod revoked_keys;
 mod saved_ranges;
 mod standby;
 mod start_token;
@@ -64,6 +65,7 @@ pub use maintenance::Maintenance;
 pub use moves::PlannedMove;
 pub use quota::Quota;
 pub use reservation::{Overbooking, Reservation};
+pub use revoked_keys::RevokedKeys;
 pub use saved_ranges::SavedRanges;
 pub use start_token::{StartToken, Starts};
 pub use state::{

@@ -13,6 +13,7 @@ use super::{
     maintenance::Maintenance,
     quota::Quota,
     reservation::Reservation,
+    revoked_keys::RevokedKeys,
     start_token::StartToken,
     value_keys::ValueKeys,
 };
@@ -290,6 +291,8 @@ pub struct ClusterState {
     pub(super) standbys: BTreeMap<RangeId, Vec<Member>>,
     /// The cache settings of the nodes. Format version 7 omits this field and the following ones.
     pub environment: Environment,
+    /// The API keys that were revoked.
+    pub revoked_keys: RevokedKeys,
 }
 
 /// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
@@ -377,6 +380,7 @@ impl ClusterState {
             removed_automatically: self.removed_automatically.clone(),
             standbys: self.standbys.clone(),
             environment: Environment::default(),
+            revoked_keys: self.revoked_keys.clone(),
         }
     }
 

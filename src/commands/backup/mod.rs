@@ -93,11 +93,17 @@ pub(super) async fn restore(
     client: &Client,
     namespace: Option<&str>,
 ) -> Result<(), Failure> {
-    let RestoreBackupArgs { path, on_conflict, allow_eviction, skip_missing_backends, dry_run } = arguments.clone();
+    let RestoreBackupArgs { path, on_conflict, allow_eviction, skip_missing_backends, skip_api_keys, dry_run } =
+        arguments.clone();
     check_path(&path, namespace)?;
     let file = if path.is_dir() { ExportFolder::of_backups(&path).newest_backup(file::has_items)? } else { path };
     let api = Retrying::new(client.clone());
-    let rules = Rules { on_conflict, allows_eviction: allow_eviction, skips_missing_backends: skip_missing_backends };
+    let rules = Rules {
+        on_conflict,
+        allows_eviction: allow_eviction,
+        skips_missing_backends: skip_missing_backends,
+        skips_api_keys: skip_api_keys,
+    };
     let prepared = Restore::prepare(&api, &file, rules).await;
     let mut restore = prepared.map_err(|failure| failure.about("nothing was changed"))?;
     // Print the plan before the first change, so that the user sees which API keys come back even if the restore is
@@ -193,7 +199,7 @@ fn print_plan(restore: &Restore<'_>, file: &Path, is_dry_run: bool, output: Outp
         return Ok(());
     }
     print_line(&format!(
-        "These API keys {} valid again. If one was revoked after the backup, revoke it again with `ringhold apikeys revoke ID`.\n\n{}\n",
+        "These API keys {} valid, with their old secrets:\n\n{}\n",
         if is_dry_run { "would become" } else { "become" },
         table(&["id", "name", "scopes"], rows)
     ))

@@ -17,6 +17,7 @@ use ringhold_router::Estimator;
 use super::{
     contents::Contents,
     file::{Space, SpaceSize},
+    restore::Rules,
     step::Step,
     target::Target,
 };
@@ -58,8 +59,8 @@ struct Limit {
     demand: u64,
 }
 
-pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) -> Result<Plan, Failure> {
-    let (steps, warnings) = (Vec::new(), Vec::new());
+pub(super) fn plan(backup: &Contents, target: &Target, rules: Rules) -> Result<Plan, Failure> {
+    let (steps, warnings, allows_eviction) = (Vec::new(), Vec::new(), rules.allows_eviction);
     let estimator = Estimator::of_plan(&target.state, backup.state.settings.replication_factor);
     let mut planner =
         Planner { backup, target, allows_eviction, estimator, state: target.state.clone(), steps, warnings };
@@ -79,7 +80,9 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
         planner.reserve(name, if has_items { Quota::default() } else { quota }, reservation)?;
     }
     planner.settings(planner.state.settings.min_in_sync.min(backup.state.settings.min_in_sync))?;
-    planner.api_keys()?;
+    if !rules.skips_api_keys {
+        planner.api_keys()?;
+    }
     planner.built_in_choices()?;
     planner.choices(Field::CompressionMethod)?;
     let before = std::mem::take(&mut planner.steps);
@@ -367,13 +370,17 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Adds the API keys that the target lacks. The target's own keys are never changed or removed, so the operator's
-    /// key stays valid.
+    /// Adds the API keys that the target lacks and has not revoked. The target's own keys are never changed or removed, so
+    /// the operator's key stays valid and no rotation is undone.
     fn api_keys(&mut self) -> Result<(), Failure> {
         let (backup, target) = (&self.backup.state, self.target);
         for (&id, key) in backup.keys.iter().filter(|(id, _)| !target.state.keys.contains_key(id)) {
             let step = Step::ApiKey { id, key: key.clone(), per_minute: backup.key_limits.get(&id).copied() };
-            if target.has_authentication {
+            // Only a revocation removes a key. So the cluster's own backup also reveals those that it has no record of,
+            // because an earlier release has revoked them.
+            if backup.cluster == target.state.cluster || target.state.revoked_keys.covers(id, key.created_at_ms) {
+                self.warnings.push(format!("{step} is left out, because this cluster has revoked it"));
+            } else if target.has_authentication {
                 self.push(step)?;
             } else {
                 self.warnings.push(format!(

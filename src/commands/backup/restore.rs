@@ -34,6 +34,7 @@ pub(crate) struct Rules {
     /// Whether to skip the items of a backend that is not configured or does not respond, instead of failing the
     /// restore.
     pub(crate) skips_missing_backends: bool,
+    pub(crate) skips_api_keys: bool,
 }
 
 /// A restore that has passed all checks.
@@ -87,7 +88,7 @@ impl<'a> Restore<'a> {
         if rules.on_conflict.is_none() {
             check_empty(api, &target.held, &contents).await?;
         }
-        let mut plan = plan(&contents, &target, rules.allows_eviction)?;
+        let mut plan = plan(&contents, &target, rules)?;
         plan.warnings.extend(contents.omissions.iter().map(ToString::to_string));
         let leaves_out_items = !missing.is_empty();
         plan.warnings.extend(missing.into_iter().map(|missing| format!("{missing}; they are left out")));

@@ -1,5 +1,6 @@
 //! API keys in a backup.
 
+use reqwest::Method;
 use ringhold_harness::cluster::Cluster;
 use serde_json::json;
 
@@ -36,4 +37,32 @@ async fn api_keys_come_back_by_name_and_the_clusters_own_stay_valid() {
     let open = Cluster::start_with(one_node()).await;
     assert_says(&shell.run(&open.api(), "restore all", 0).await, &[&id, "authentication is off"]);
     assert!(open.state().keys.is_empty());
+}
+
+#[tokio::test]
+async fn a_revoked_key_stays_revoked_and_all_keys_can_be_left_out() {
+    let (source, target, mut shell) = (guarded().await, guarded().await, Shell::new());
+    shell.api_key = FIRST_KEY.into();
+    let (id, leaked) = made(&admin(&source), json!({"scopes": ["read"]})).await;
+    let (_, kept) = made(&admin(&source), json!({"scopes": ["read"]})).await;
+    shell.run(&source.api(), "backup all", 0).await;
+    let statuses = async |cluster: &Cluster| {
+        let status = async |secret: &str| cluster.api().with_key(secret).get("/api/whoami").await.status;
+        [status(&leaked).await, status(&kept).await]
+    };
+    shell.run(&target.api(), "restore all --skip-api-keys", 0).await;
+    assert_eq!(statuses(&target).await, [401, 401]);
+    shell.run(&target.api(), "restore all", 0).await;
+    assert_eq!(statuses(&target).await, [200, 200]);
+
+    for cluster in [&source, &target] {
+        shell.run(&cluster.api(), &format!("apikeys revoke {id}"), 0).await;
+        for line in ["restore all", "restore all --on-conflict skip", "restore all --on-conflict replace"] {
+            assert_says(&shell.run(&cluster.api(), line, 0).await, &[&id, "this cluster has revoked it"]);
+            assert_eq!(statuses(cluster).await, [401, 200], "{line}");
+        }
+        let saved = json!({"name": "k", "scopes": ["read"], "created_at_ms": 1, "secret_sha256": format!("{}=", "A".repeat(43))});
+        let api = admin(cluster);
+        api.send(api.request(Method::PUT, &format!("/api/keys/{id}")).json(&saved)).await.refused(409, "conflict");
+    }
 }

@@ -6,7 +6,7 @@ use crate::{
         command::{Outcome, Rejection, Reply},
         state::ClusterState,
     },
-    ids::KeyId,
+    ids::{FeatureLevel, KeyId},
 };
 
 impl ClusterState {
@@ -43,6 +43,10 @@ impl ClusterState {
             )));
         }
         if !self.keys.contains_key(&id) {
+            if self.revoked_keys.covers(id, key.created_at_ms) {
+                // Routers of release 0.6.0 could not decode a new variant.
+                return Err(rejected(AccessRejection::Bad("the key was revoked, and cannot be restored".into())));
+            }
             self.insert_key(index, id, key)?;
             self.key_limits.extend(per_minute.map(|limit| (id, limit)));
         }
@@ -72,10 +76,24 @@ impl ClusterState {
     }
 
     fn revoke_key(&mut self, index: u64, id: KeyId) -> Outcome {
-        self.keys.remove(&id).ok_or_else(|| rejected(AccessRejection::Unknown))?;
+        let key = self.keys.remove(&id).ok_or_else(|| rejected(AccessRejection::Unknown))?;
+        if self.level >= FeatureLevel::REVOKED_KEYS {
+            self.revoked_keys.insert(id, key.created_at_ms);
+        }
         self.key_limits.remove(&id);
         self.keys_changed_at = index;
         Ok(Reply::Done)
+    }
+
+    /// Remembers the keys that were revoked before an upgrade, as far as the audit log has them.
+    pub(super) fn note_audited_revocations(&mut self) {
+        let entries = self.audit.page(u64::MAX, usize::MAX);
+        for entry in entries.iter().filter(|entry| entry.action == "key.revoke" && entry.refusal.is_none()) {
+            let id = u64::from_str_radix(&entry.subject, 16).ok().map(KeyId);
+            if let Some(id) = id.filter(|id| !self.keys.contains_key(id)) {
+                self.revoked_keys.insert(id, entry.caller.at_ms);
+            }
+        }
     }
 
     /// Updates the keys' last-use times, skipping keys that have been revoked. No permission changes, so

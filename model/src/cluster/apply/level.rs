@@ -27,6 +27,9 @@ impl ClusterState {
         if level >= FeatureLevel::COVERING_FIELDS && !self.has_covering_fields() {
             self.raise_to_covering_fields(index);
         }
+        if level >= FeatureLevel::REVOKED_KEYS {
+            self.note_audited_revocations();
+        }
         self.level = level;
         Reply::Moved(1)
     }

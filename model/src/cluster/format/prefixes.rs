@@ -3,7 +3,7 @@
 //! Postcard writes a struct as its fields in order, so each of these versions is a prefix of the next. The golden tests
 //! fail if that stops being true.
 
-use crate::cluster::{environment::Environment, state::ClusterState};
+use crate::cluster::{environment::Environment, revoked_keys::RevokedKeys, state::ClusterState};
 
 /// The version for feature levels 1 and 2, which ends before `reservations`.
 pub(super) const V3: u8 = 3;
@@ -18,7 +18,7 @@ pub(super) const V7: u8 = 7;
 
 /// Returns whether the fields that version 8 adds are empty.
 pub(super) fn fits_version_7(state: &ClusterState) -> bool {
-    state.environment == Environment::default()
+    state.environment == Environment::default() && state.revoked_keys == RevokedKeys::default()
 }
 
 /// Returns whether the fields that version 7 adds are empty.
@@ -53,7 +53,7 @@ pub(super) fn encode(state: &ClusterState, version: u8) -> postcard::Result<Vec<
 
 /// Returns the encoded length of the fields that a version omits.
 fn omitted_len(state: &ClusterState, version: u8) -> postcard::Result<usize> {
-    let mut newer = postcard::to_extend(&state.environment, Vec::new())?;
+    let mut newer = postcard::to_extend(&(&state.environment, &state.revoked_keys), Vec::new())?;
     if version <= V6 {
         newer = postcard::to_extend(
             &(

@@ -273,6 +273,8 @@ impl FeatureLevel {
     pub const COVERING_FIELDS: Self = Self::V8;
     /// Nodes report their cache settings, and a changed one takes effect.
     pub const NODE_SETTINGS: Self = Self::V8;
+    /// The cluster remembers the API keys that it has revoked, and refuses to restore them.
+    pub const REVOKED_KEYS: Self = Self::V8;
     /// The cluster state has format version 8, if version 7 cannot hold it.
     pub const STATE_FORMAT_8: Self = Self::V8;
 }

@@ -58,6 +58,28 @@ fn a_restore_brings_back_both_secrets_and_never_changes_a_key() {
 }
 
 #[test]
+fn a_revoked_key_is_never_restored_even_if_it_was_revoked_before_the_upgrade() {
+    let mut world = World::formed(1);
+    world.state.level = crate::FeatureLevel::V7;
+    let audited = |command: Command| command.audited(crate::cluster::Caller::default());
+    let revoke = |id| audited(Command::Access(AccessCommand::Revoke { id: KeyId(id) }));
+    let restore = |id| Command::Access(AccessCommand::Restore { id: KeyId(id), key: key(), per_minute: None });
+    for command in [put(17, key()), put(18, key()), revoke(17)] {
+        world.apply(command).unwrap();
+    }
+    world.apply(revoke(19)).unwrap_err();
+    assert_eq!(world.state.revoked_keys, crate::cluster::RevokedKeys::default(), "older nodes reach the same state");
+    let nodes = world.state.nodes.iter().filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
+    world.apply(Command::RaiseLevel { level: crate::FeatureLevel::V8, nodes }).unwrap();
+    world.apply(revoke(18)).unwrap();
+    world.state.audit = crate::cluster::AuditLog::default();
+    for id in [17, 18] {
+        assert!(matches!(world.refused(restore(id)), Rejection::Access(AccessRejection::Bad(_))), "{id}");
+    }
+    world.apply(restore(19)).unwrap();
+}
+
+#[test]
 fn an_id_is_given_once() {
     let mut world = World::formed(1);
     world.apply(put(7, key())).unwrap();

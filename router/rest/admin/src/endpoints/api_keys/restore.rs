@@ -22,8 +22,8 @@ use crate::endpoints::backup::{bytes_32, decode_32};
 
 pub(super) fn definition() -> Endpoint {
     let about = "`ringhold restore` uses this endpoint. If an API key with this id exists, it stays unchanged. The \
-        response is 409 if authentication is off, if the cluster has 1,000 API keys and none of them has expired, or if \
-        the fields contradict each other.";
+        response is 409 if authentication is off, if the cluster has revoked the key, if it has 1,000 API keys and none of \
+        them has expired, or if the fields contradict each other.";
     let example = json!({
         "name": "shop backend",
         "scopes": ["read", "write"],
@@ -103,7 +103,12 @@ async fn restore(api: Arc<ApiState>, input: Input<SavedKey>) -> Result<Success<R
     check_authentication_on(&api)?;
     let (id, key) = (id_in(input.path_parameter())?, input.body.key()?);
     key.check().map_err(|fault| ApiError::Conflict(capital(&fault)))?;
-    propose(&api, id, AccessCommand::Restore { id, key, per_minute: input.body.rate_limit_per_minute }, &input).await?;
+    let command = AccessCommand::Restore { id, key, per_minute: input.body.rate_limit_per_minute };
+    // The key is valid, so the state machine can object only to its revocation.
+    propose(&api, id, command, &input).await.map_err(|error| match error {
+        ApiError::Invalid(_) => ApiError::Conflict("The key was revoked, and cannot be restored".into()),
+        other => other,
+    })?;
     let state = &api.shared.view.load_full().state;
     let key = state.keys.get(&id).ok_or_else(|| ApiError::Conflict("The key was revoked meanwhile".into()))?;
     Ok(Success(Restored { key: ApiKey::new(id, key, state.key_limits.get(&id).copied()) }))
