@@ -2,25 +2,19 @@
 //!
 //! Every step is first applied to a copy of the cluster state, so a restore that the cluster would reject halfway fails
 //! before it has changed anything. Settings that already match the backup produce no step.
+//!
+//! `configs` plans the cache configurations, and `limits` chooses their `max_items` and `max_memory`.
 
-use std::collections::BTreeMap;
+mod configs;
+mod limits;
 
 use ringhold_model::{
-    FeatureLevel,
-    cluster::{ClusterState, Field, NodeState, Owner, Quota, Reservation, Section, SettingsPatch},
-    config::{Backend, CacheConfig},
+    cluster::{ClusterState, Field, NodeState, Owner, Quota, Reservation, SettingsPatch},
     events::NotifyFlags,
-    key::DEFAULT_NAMESPACE,
 };
 use ringhold_router::Estimator;
 
-use super::{
-    contents::Contents,
-    file::{Space, SpaceSize},
-    restore::Rules,
-    step::Step,
-    target::Target,
-};
+use super::{contents::Contents, restore::Rules, step::Step, target::Target};
 use crate::failure::Failure;
 
 /// The configuration changes of a restore.
@@ -44,19 +38,6 @@ struct Planner<'a> {
     state: ClusterState,
     steps: Vec<Step>,
     warnings: Vec<String>,
-}
-
-/// A configuration's `max_items` or `max_memory`, which apply to each node.
-struct Limit {
-    name: &'static str,
-    saved: u64,
-    /// The limit's current value in the target cluster. `None` if the namespace has neither items nor a configuration
-    /// there.
-    present: Option<u64>,
-    /// Whether the target cluster has items that count against this limit. Lowering the limit could evict them.
-    is_in_use: bool,
-    /// The amount that the items need in the whole cluster, not counting replicas.
-    demand: u64,
 }
 
 pub(super) fn plan(backup: &Contents, target: &Target, rules: Rules) -> Result<Plan, Failure> {
@@ -114,30 +95,6 @@ fn namespaces(state: &ClusterState) -> impl Iterator<Item = (&str, Quota, Reserv
     state.namespaces.iter().map(move |(id, namespace)| (&*namespace.name, namespace.quota, reservation(id)))
 }
 
-/// Returns a space's own configuration, or `None` if it inherits one. The namespace `default` always has its own.
-fn own_config(state: &ClusterState, space: &Space) -> Option<CacheConfig> {
-    let id = state.namespace_id(&space.namespace)?;
-    let is_own = space.namespace == DEFAULT_NAMESPACE || state.configs.contains_key(&(id, space.backend));
-    is_own.then(|| state.config_of(id, space.backend).0)
-}
-
-/// Returns whether a configuration has only fields that a new cluster sets even for the backends that its nodes lack.
-fn is_from_founding(space: &Space, config: &CacheConfig) -> bool {
-    let is_founded = |field: Field| field.is_founded_for_all_backends() || field.in_config(config) == field.built_in();
-    space.namespace == DEFAULT_NAMESPACE && Section::Cache.fields().all(is_founded)
-}
-
-/// Returns the value that a space has set for a field, or `None` if it is unset.
-fn own_value(state: &ClusterState, space: &Space, field: Field) -> Option<u64> {
-    state.own_value(Owner::Space(state.namespace_id(&space.namespace)?, space.backend), field)
-}
-
-/// Returns the configuration that applies to a space. A namespace that does not exist yet inherits that of `default`.
-fn config_in_force(state: &ClusterState, space: &Space) -> CacheConfig {
-    let id = state.namespace_id(&space.namespace).or(state.namespace_id(DEFAULT_NAMESPACE)).unwrap_or_default();
-    state.config_of(id, space.backend).0
-}
-
 impl Planner<'_> {
     fn push(&mut self, step: Step) -> Result<(), Failure> {
         let refused = |rejection| Failure::failed(format!("{step} cannot be restored: {rejection}"));
@@ -161,166 +118,6 @@ impl Planner<'_> {
             }
             planned => planned,
         }
-    }
-
-    fn configs(&mut self) -> Result<(), Failure> {
-        let backup = &self.backup.state;
-        for (name, ..) in namespaces(backup) {
-            for &backend in Backend::ALL {
-                let space = Space { backend, namespace: name.to_owned() };
-                let is_saved = backup.namespace_id(name).is_some_and(|id| backup.configs.contains_key(&(id, backend)));
-                let saved = if is_saved { own_config(backup, &space) } else { self.inherited_config(&space) };
-                match saved {
-                    Some(saved) if self.target.backends.contains(&backend) => self.config(space, saved)?,
-                    Some(saved) if is_saved && !is_from_founding(&space, &saved) => {
-                        self.warnings
-                            .push(format!("the configuration of {space} is left out: the nodes lack that backend"));
-                    }
-                    _ => {}
-                }
-            }
-        }
-        match backup.default_backend.filter(|saved| Some(*saved) != self.state.default_backend) {
-            Some(saved) if self.target.backends.contains(&saved) => self.push(Step::DefaultBackend(saved))?,
-            Some(saved) => self.warnings.push(format!("the default backend is unchanged: the nodes lack {saved}")),
-            None => {}
-        }
-        Ok(())
-    }
-
-    /// Returns the new configuration for a space that has its own configuration in the target, but inherited that of
-    /// `default` in the backup. It gets the values of the backup's `default`, but keeps its current `max_items` and
-    /// `max_memory`.
-    fn inherited_config(&self, space: &Space) -> Option<CacheConfig> {
-        let (own, backup) = (own_config(&self.target.state, space)?, &self.backup.state);
-        let inherited = backup.namespace_id(DEFAULT_NAMESPACE).and_then(|id| backup.configs.get(&(id, space.backend)));
-        let config = inherited.map_or(&own, |record| &record.config).clone();
-        Some(CacheConfig { max_items: own.max_items, max_memory: own.max_memory, ..config })
-    }
-
-    fn config(&mut self, space: Space, mut config: CacheConfig) -> Result<(), Failure> {
-        let target = self.target;
-        let (own, in_force) = (own_config(&target.state, &space), config_in_force(&target.state, &space));
-        let is_in_use = target.down.contains(&space.backend)
-            || target.held.iter().any(|held| self.counts_against(&held.space, &space));
-        let limit = |name, saved, present, demand| Limit {
-            name,
-            saved,
-            present: (own.is_some() || is_in_use).then_some(present),
-            is_in_use,
-            demand,
-        };
-        let (items, bytes) = self.demand(&space);
-        config.max_items = self.limit(&space, &limit("max_items", config.max_items, in_force.max_items, items))?;
-        config.max_memory = self.limit(&space, &limit("max_memory", config.max_memory, in_force.max_memory, bytes))?;
-
-        if in_force.encryption_enabled && !config.encryption_enabled {
-            self.warnings.push(format!("encryption stays on for {space}; it was off in the backup"));
-            config.encryption_enabled = true;
-        }
-        // The router rejects a configuration change whose `default_ttl` exceeds its maximum TTL, so lower the value.
-        // This is not needed if the target already has this configuration.
-        if own.as_ref() != Some(&config) && config.default_ttl > target.max_ttl {
-            self.warnings.push(format!(
-                "default_ttl of {space} is {} instead of {}, because CACHE_MAX_TTL allows no more",
-                target.max_ttl, config.default_ttl
-            ));
-            config.default_ttl = target.max_ttl;
-        }
-        let inherited = self.fields_to_inherit(&space, &config);
-        let is_same = |field: Field| match own_value(&self.state, &space, field) {
-            Some(value) => !inherited.contains(&field) && value == field.in_config(&config),
-            None if space.namespace == DEFAULT_NAMESPACE => field.in_config(&config) == field.built_in(),
-            None => inherited.contains(&field),
-        };
-        if Section::Cache.fields().all(is_same) {
-            return Ok(());
-        }
-        let Space { namespace, backend } = space;
-        self.push(Step::Config { namespace: namespace.clone(), config })?;
-        if inherited.is_empty() { Ok(()) } else { self.push(Step::Inherit { namespace, backend, fields: inherited }) }
-    }
-
-    /// Returns the fields that a space inherited in the backup, and that it can inherit again instead of holding the values
-    /// in `config`. A field stays set if the restore had to deviate from the backup, for example to keep encryption on.
-    fn fields_to_inherit(&self, space: &Space, config: &CacheConfig) -> Vec<Field> {
-        if space.namespace == DEFAULT_NAMESPACE || self.state.level < FeatureLevel::CONFIG_FIELDS {
-            return Vec::new();
-        }
-        let parent =
-            config_in_force(&self.state, &Space { backend: space.backend, namespace: DEFAULT_NAMESPACE.to_owned() });
-        let saved = config_in_force(&self.backup.state, space);
-        let is_unchanged =
-            |field: Field| [&parent, &saved].iter().any(|other| field.in_config(other) == field.in_config(config));
-        Section::Cache
-            .fields()
-            .filter(|field| own_value(&self.backup.state, space, *field).is_none() && is_unchanged(*field))
-            .collect()
-    }
-
-    /// Returns whether the items of `space` count against the limits of `limited`.
-    fn counts_against(&self, space: &Space, limited: &Space) -> bool {
-        let has_own = own_config(&self.backup.state, space).or(own_config(&self.target.state, space)).is_some();
-        let is_shared =
-            limited.namespace == DEFAULT_NAMESPACE && Estimator::shares_node_limits(limited.backend, has_own);
-        space.backend == limited.backend && (space == limited || is_shared)
-    }
-
-    /// Returns a lower bound for the items and bytes that count against the limits of `limited` after the restore.
-    fn demand(&self, limited: &Space) -> (u64, u64) {
-        let saved = self.backup.spaces.iter();
-        let mut spaces: BTreeMap<_, _> =
-            saved.map(|(space, all)| (space, (all.evictable, all.evictable_bytes))).collect();
-        for SpaceSize { space, items, memory } in &self.target.held {
-            let is_tiered = config_in_force(&self.target.state, space).strategy.is_in_tiers()
-                || self.backup.spaces.get(space).is_some_and(|demand| demand.tiered > 0);
-            if !is_tiered {
-                // Take the maximum instead of the sum, because the target's items may have the same keys as the
-                // backup's.
-                let demand = spaces.entry(space).or_default();
-                *demand = (demand.0.max(*items), demand.1.max(*memory));
-            }
-        }
-        let counted = spaces.into_iter().filter(|(space, _)| self.counts_against(space, limited));
-        let (items, bytes) = counted.fold((0, 0), |(items, bytes), (_, more)| (items + more.0, bytes + more.1));
-        let is_node_limit = limited.namespace == DEFAULT_NAMESPACE && limited.backend == Backend::Memory;
-        if !is_node_limit {
-            return (items, bytes);
-        }
-        // Reservations may use at most half of a node's limit, so they need twice their amount.
-        let reserved = |figure: fn(&Reservation) -> u64| {
-            self.backup.state.reservations.values().map(figure).fold(0, u64::saturating_add).saturating_mul(2)
-        };
-        (items.max(reserved(|own| own.items)), bytes.max(reserved(|own| own.memory)))
-    }
-
-    /// Chooses the value of a limit, normally the backup's. A higher limit in the target is kept if the target has
-    /// items under it, or if the backup's items would not fit under the backup's limit on the target's nodes.
-    fn limit(&mut self, space: &Space, limit: &Limit) -> Result<u64, Failure> {
-        let Limit { name, saved, present, is_in_use, demand } = *limit;
-        let per_node = self.estimator.per_node(demand);
-        // Keys never spread exactly evenly over the ranges, so the last tenth of a limit counts as too tight.
-        let is_tight = per_node > saved - saved / 10;
-        if saved == 0 || !(is_tight || is_in_use) {
-            return Ok(saved);
-        }
-        let chosen = present.filter(|present| *present == 0 || *present > saved).unwrap_or(saved);
-        // Tolerate 5 % over the limit. The backup of a full cache needs about all of its limit, and must not be
-        // rejected because of a rounding error.
-        if chosen != 0 && per_node > chosen + chosen / 20 && !self.allows_eviction {
-            return Err(Failure::failed(format!(
-                "the backup does not fit: {space} needs {name} of about {per_node} per node, and the limit is {chosen}. Add nodes, \
-                 or raise it with `ringhold -n {} config set {name}={} --backend {}`, or give --allow-eviction",
-                space.namespace,
-                per_node.saturating_add(per_node / 4),
-                space.backend
-            )));
-        }
-        if chosen != saved {
-            let reason = if is_tight { "is too low here" } else { "could evict items that the cluster holds" };
-            self.warnings.push(format!("{name} of {space} stays {chosen}: the backup's {saved} {reason}"));
-        }
-        Ok(chosen)
     }
 
     fn settings(&mut self, min_in_sync: u8) -> Result<(), Failure> {

@@ -74,6 +74,9 @@ impl<'a> Restore<'a> {
             _ => Importance::Required,
         };
         let target = target::inspect(api, &needed, importance).await?;
+        if target.state.has_covering_fields() {
+            contents.state.cover_backends();
+        }
         let is_usable = |backend: &Backend| target.backends.contains(backend) && !target.down.contains(backend);
         let missing = needed.iter().filter(|backend| !is_usable(backend)).map(|backend| {
             let reason = if target.down.contains(backend) { "does not respond" } else { "the nodes lack" };

@@ -1,15 +1,17 @@
 //! One configuration change of a restore. It can be simulated on a copy of the replicated state, or applied through the
 //! API.
 
+use std::collections::BTreeMap;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
 use ringhold_model::{
     KeyId,
     cluster::{
-        AccessCommand, AccessKey, ClusterState, Command, Field, Proposal, Quota, Rejection, RequestId, Reservation,
-        SettingsPatch,
+        AccessCommand, AccessKey, ClusterState, Command, Field, Owner, Proposal, Purpose, Quota, Rejection, RequestId,
+        Reservation, SettingsPatch,
     },
-    config::{Backend, CacheConfig, ConfigPatch},
+    config::{Backend, ConfigPatch},
     events::NotifyFlags,
     key::DEFAULT_NAMESPACE,
 };
@@ -20,6 +22,9 @@ use crate::{
     failure::Failure,
 };
 
+/// The values of cache fields for one backend, or with `None` for all. A value of `None` is inherited.
+pub(super) type Values = BTreeMap<(Option<Backend>, Field), Option<u64>>;
+
 /// An idempotent configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
@@ -29,19 +34,14 @@ pub(super) enum Step {
         quota: Quota,
         reservation: Reservation,
     },
+    /// Sets and unsets cache fields of a namespace, all at once.
     Config {
         namespace: String,
-        config: CacheConfig,
+        values: Values,
     },
     Notifications {
         namespace: String,
         flags: NotifyFlags,
-    },
-    /// Lets a namespace inherit these fields of its configuration.
-    Inherit {
-        namespace: String,
-        backend: Backend,
-        fields: Vec<Field>,
     },
     /// Sets a field of a namespace that takes a word.
     Choice {
@@ -75,11 +75,19 @@ impl Step {
                 reserved_memory: Some(reservation.memory),
                 reserved_items: Some(reservation.items),
             },
-            Self::Config { config, .. } => Command::PutConfig { namespace, config },
-            Self::Notifications { flags, .. } => Command::SetNotifications { namespace, flags },
-            Self::Inherit { backend, fields, .. } => {
-                Command::patch(namespace, backend, &fields.into_iter().map(|field| (field, None)).collect::<Vec<_>>())
+            Self::Config { values, .. } => {
+                let owner = |backend: Option<Backend>| {
+                    backend.map_or(Owner::Namespace(namespace), |one| Owner::Space(namespace, one))
+                };
+                let edits = values.into_iter().map(|((backend, field), value)| (owner(backend), vec![(field, value)]));
+                Command::Configure {
+                    edits: edits.collect(),
+                    expected: None,
+                    purpose: Purpose::Apply,
+                    message: String::new(),
+                }
             }
+            Self::Notifications { flags, .. } => Command::SetNotifications { namespace, flags },
             Self::Choice { field, value, .. } => Command::patch(namespace, Backend::Memory, &[(field, Some(value))]),
             Self::DefaultBackend(backend) => Command::PatchConfig {
                 namespace,
@@ -103,22 +111,16 @@ impl Step {
                     (json!(reservation.memory), json!(reservation.items));
                 (Method::PUT, Path::new("/api/namespaces").namespace(name).segment("quota"), body)
             }
-            Self::Config { config, .. } => {
-                let mut body = json!(config);
-                body["backend"] = json!(config.backend.as_str());
-                body["strategy"] = json!(config.strategy.as_str());
-                body["lfu_aging"] = json!(config.lfu_aging.as_str());
-                (Method::POST, Path::new("/api/cache/config"), body)
-            }
+            Self::Config { namespace, values } => (
+                Method::POST,
+                Path::new("/api/config/apply"),
+                json!({"document": document(namespace, values).to_string()}),
+            ),
             Self::Notifications { namespace, flags } => (
                 Method::PUT,
                 Path::new("/api/namespaces").namespace(namespace).segment("notifications"),
                 json!({"flags": flags.to_string()}),
             ),
-            Self::Inherit { backend, fields, .. } => {
-                let names: Vec<_> = fields.iter().map(|field| field.name()).collect();
-                (Method::PATCH, Path::new("/api/cache/config"), json!({"backend": backend.as_str(), "unset": names}))
-            }
             Self::Choice { field, value, .. } => {
                 (Method::PATCH, Path::new("/api/cache/config"), json!({field.name(): field.plain(*value)}))
             }
@@ -144,7 +146,6 @@ impl Step {
         match self {
             Self::Namespace { name: namespace, .. }
             | Self::Config { namespace, .. }
-            | Self::Inherit { namespace, .. }
             | Self::Choice { namespace, .. }
             | Self::Notifications { namespace, .. } => namespace,
             Self::DefaultBackend(_) | Self::Settings(_) | Self::Mapped(..) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
@@ -156,13 +157,8 @@ impl std::fmt::Display for Step {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
-            Self::Config { namespace, config } => {
-                write!(f, "the configuration of namespace {namespace} on backend {}", config.backend)
-            }
+            Self::Config { namespace, .. } => write!(f, "the configuration of namespace {namespace}"),
             Self::Notifications { namespace, .. } => write!(f, "the keyspace notifications of namespace {namespace}"),
-            Self::Inherit { namespace, backend, .. } => {
-                write!(f, "the inherited fields of namespace {namespace} on backend {backend}")
-            }
             Self::Choice { namespace, field, .. } => write!(f, "{} of namespace {namespace}", field.name()),
             Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
             Self::Mapped(field, _) => write!(f, "the cluster setting {}", field.name()),
@@ -170,6 +166,19 @@ impl std::fmt::Display for Step {
             Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),
         }
     }
+}
+
+/// Returns the configuration document that gives a namespace these values.
+fn document(namespace: &str, values: &Values) -> Value {
+    let mut fields = json!({});
+    for (&(backend, field), value) in values {
+        let owner = match backend {
+            Some(backend) => &mut fields["backends"][backend.as_str()],
+            None => &mut fields,
+        };
+        owner[field.name()] = json!(value.map(|value| field.typed(value)));
+    }
+    json!({"version": 1, "namespaces": {namespace: fields}})
 }
 
 pub(super) fn id_text(id: KeyId) -> String {

@@ -48,7 +48,8 @@ pub(super) async fn inspect(
     importance: impl Fn(Backend) -> Importance,
 ) -> Result<Target, Failure> {
     let state = formed_state(api).await?;
-    if state.level < FeatureLevel::BACKUPS {
+    if state.level < FeatureLevel::CONFIG_FIELDS || (state.has_covering_fields() && !takes_covering_fields(api).await?)
+    {
         return Err(Failure::failed("a backup can be restored only once all nodes and this router are upgraded"));
     }
     // Count the items in memory first, which waits until all ranges are served. Otherwise a backend would appear to be
@@ -87,6 +88,15 @@ pub(super) async fn inspect(
         max_value_size: number(&limits, "max_value_size")?,
         has_authentication: caller.field("is_authentication_on")?.get() == "true",
     })
+}
+
+/// Returns whether the router knows the fields that cover all backends. One of release 0.6.0 does not, even if the nodes do.
+async fn takes_covering_fields(api: &Retrying) -> Result<bool, Failure> {
+    let export =
+        api.call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/api/config").query("format", Some("json")), None).await?;
+    let document = export.fields().text("document").unwrap_or_default();
+    let document: serde_json::Value = serde_json::from_str(&document).map_err(anyhow::Error::new)?;
+    Ok(!document["namespaces"][DEFAULT_NAMESPACE]["max_items"].is_null())
 }
 
 /// Waits until the cluster has formed, and returns its state. Before that, it has no plan and does not know its feature

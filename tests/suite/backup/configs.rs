@@ -5,7 +5,10 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     resp::Client,
 };
-use ringhold_model::config::CacheConfig;
+use ringhold_model::{
+    FeatureLevel,
+    config::{CacheConfig, LfuAging},
+};
 use serde_json::{Value, json};
 
 use super::{Shell, assert_filled, assert_says, fill, one_node, set_quota, with_files};
@@ -183,4 +186,68 @@ async fn remove_after_s_is_restored_and_pruned_to_the_default_of_a_new_cluster()
     }
     api.post("/api/config/apply", &json!({"document": "version: 1", "prune": true})).await.ok();
     assert_eq!(seconds().await, 3_600);
+}
+
+/// Returns the configuration that applies to each backend of a namespace.
+fn configs(cluster: &Cluster, namespace: &str) -> Vec<CacheConfig> {
+    let state = cluster.state();
+    let id = state.namespace_id(namespace).expect("the namespace exists");
+    ringhold_model::config::Backend::ALL.iter().map(|backend| state.config_of(id, *backend).0).collect()
+}
+
+#[tokio::test]
+async fn every_backend_gets_the_configuration_that_it_had_whatever_the_releases() {
+    let (old, new) = (FeatureLevel::V6, FeatureLevel::CURRENT);
+    for (saved_at, restored_at) in [(old, new), (FeatureLevel::V7, new), (new, new), (old, FeatureLevel::V7)] {
+        let saved = CacheConfig { default_ttl: 500, max_items: 900, ..CacheConfig::default() };
+        let founded =
+            CacheConfig { default_ttl: 77, max_memory: 1 << 30, lfu_aging: LfuAging::Dynamic, ..saved.clone() };
+        let source = Cluster::start_with(Options { level: saved_at, config: saved, ..with_files(1) }).await;
+        let target = Cluster::start_with(Options { level: restored_at, config: founded, ..with_files(1) }).await;
+        let (shop, shell) = (source.api().in_namespace("shop"), Shell::new());
+        shop.patch("/api/cache/config", &json!({"default_ttl": 60})).await.ok();
+        shop.patch("/api/cache/config", &json!({"backend": "file", "max_memory": 500_001})).await.ok();
+        shell.run(&source.api(), "backup all", 0).await;
+        let said = shell.run(&target.api(), "restore all", 0).await;
+        assert!(!said.contains("warning"), "{said}");
+        for namespace in ["default", "shop"] {
+            assert_eq!(
+                configs(&target, namespace),
+                configs(&source, namespace),
+                "{namespace}, {saved_at:?} to {restored_at:?}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_restored_cluster_inherits_as_the_saved_one_did_and_a_backend_keeps_room_for_its_items() {
+    let (cluster, shell) = (Cluster::start_with(with_files(1)).await, Shell::new());
+    let api = cluster.api();
+    let document = async || api.get("/api/config").await.ok()["document"].clone();
+    for change in
+        ["config set max_items=20", "-n shop config set default_ttl=60", "-n shop config set strategy=fifo -b file"]
+    {
+        shell.run(&api, change, 0).await;
+    }
+    let saved = document().await;
+    shell.run(&api, "backup all", 0).await;
+    for change in
+        ["config set max_items=500", "config set default_ttl=9 -b file", "-n shop config set compression_enabled=true"]
+    {
+        shell.run(&api, change, 0).await;
+    }
+    shell.run(&api, "restore all", 0).await;
+    assert_eq!(document().await, saved);
+
+    shell.run(&api, "config set max_items=500", 0).await;
+    let items: Vec<Value> =
+        (0..50).map(|number| json!({"key": format!("k{number}"), "value": 1, "backend": "file"})).collect();
+    api.post("/api/cache/import", &json!(items)).await.ok();
+    shell.run(&api, "restore all --on-conflict skip", 0).await;
+    let limit = async |backend| {
+        api.get(&format!("/api/cache/config?backend={backend}")).await.ok()["config"]["max_items"].clone()
+    };
+    assert_eq!([limit("memory").await, limit("file").await], [20, 500]);
+    assert_eq!(api.get("/api/cache/export?backend=file").await.ok()["total_items"], 50);
 }

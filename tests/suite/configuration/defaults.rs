@@ -62,7 +62,7 @@ async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants() {
 #[tokio::test]
 async fn a_restore_does_not_warn_about_the_defaults_of_absent_backends() {
     let (source, target, shell) = (founded(FeatureLevel::CURRENT).await, one_node().await, Shell::new());
-    source.api().patch(CONFIG, &json!({"backend": "file", "max_items": 7})).await.ok();
+    source.api().patch(CONFIG, &json!({"backend": "file", "strategy": "fifo"})).await.ok();
     shell.run(&source.api(), "backup saved", 0).await;
     let said = shell.run(&target.api(), "restore saved", 0).await;
     assert_eq!(said.matches("the nodes lack that backend").count(), 1, "only file was configured: {said}");
