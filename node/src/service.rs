@@ -391,6 +391,10 @@ async fn until_drained(node: &Arc<node::Node>, leave: &CancellationToken, end: &
     tokio::select! {
         () = end.cancelled() => {}
         () = node.base.control.ending() => {}
-        () = async { leave.cancelled().await; leaving::leave(node, end).await } => {}
+        () = async {
+            leave.cancelled().await;
+            leaving::leave(node, end).await;
+            crate::tiering::removals::drain(&node.tiering).await;
+        } => {}
     }
 }

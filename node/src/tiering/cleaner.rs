@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join_all, join4};
 use ringhold_engine::Rows;
 use ringhold_model::{RangeId, config::Backend};
 use ringhold_rpc::{Backoff, Deadline};
@@ -57,7 +57,10 @@ pub(crate) async fn clean(tiering: &Tiering) {
 /// Watches each backend for failures, failovers and setbacks. A backend that hangs does not delay the others.
 async fn check(tiering: &Tiering) {
     let stores = tiering.stores.all().chain(&tiering.stores.journal);
-    join_all(stores.map(|store| join3(check_health(store), store.driver().watch(), repair(tiering, store)))).await;
+    let watch = |store| {
+        join4(check_health(store), store.driver().watch(), repair(tiering, store), sweep_after_outage(tiering, store))
+    };
+    join_all(stores.map(watch)).await;
 }
 
 /// Checks a backend periodically, so that `/health` reports outages and recoveries even without traffic.
@@ -68,6 +71,25 @@ async fn check_health(store: &Store) {
         ticks.tick().await;
         store.check(CALL_TIMEOUT).await;
     }
+}
+
+/// Sweeps a shared backend that is down when this node starts, as soon as it is back. The node's previous run may have
+/// ended with rows of evicted items in its deletion queue, and so may those of all other replicas.
+async fn sweep_after_outage(tiering: &Tiering, store: &Store) {
+    if !store.is_shared() || !store.outlives_nodes() || store.ping(Deadline::after(CALL_TIMEOUT)).await.is_ok() {
+        return;
+    }
+    tiering.base.wait_until_applied(1).await;
+    if store.is_unused(&tiering.base.control.state()) {
+        return;
+    }
+    store.setbacks.set_forgotten_rows(true);
+    let (mut removed, mut backoff) = (0, Backoff::new(PAUSE / 4, CHECK_EVERY));
+    while !Pass::new(tiering, store, Cause::Routine).run(&mut removed).await {
+        tokio::time::sleep(backoff.pause()).await;
+    }
+    store.setbacks.set_forgotten_rows(false);
+    store.removed.notify_waiters();
 }
 
 /// Sweeps a backend after each setback, to remove the rows that have returned while the index still knows better.

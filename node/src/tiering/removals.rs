@@ -23,6 +23,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time that a slow disk gets to write the successors of the rows that are about to be deleted.
 const SUCCESSOR_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The longest time by which queued rows delay a clean stop.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+
 const ROWS_MAX: usize = 256;
 
 pub(super) async fn run(tiering: &Tiering, (rows, store): (Rows, &Store)) {
@@ -132,6 +135,33 @@ fn row_key_of(tiering: &Tiering, of: Rows, row: &DroppedRow) -> Option<(RowKey, 
 pub(crate) async fn settled(tiering: &Tiering, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
     let rows = rows.into();
     wait(tiering, rows, deadline, |engine, before| engine.are_rows_gone(rows, before)).await
+}
+
+/// Waits briefly until the queued rows are gone from the shared backends that work. The queue does not outlive this process.
+pub(crate) async fn drain(tiering: &Tiering) {
+    let deadline = Deadline::after(DRAIN_TIMEOUT);
+    let works = |store: &Store| store.is_shared() && store.stats().trouble.is_none();
+    for (backend, _) in tiering.stores.served().filter(|(_, store)| works(store)) {
+        let location = |namespace, hash| RecordLocation { namespace: NamespaceId(namespace), backend, hash };
+        let all = location(0, 0)..=location(u64::MAX, u64::MAX);
+        let are_gone = |engine: &Engine, before| engine.are_rows_gone_at(backend.into(), &all, before);
+        drop(wait(tiering, backend.into(), deadline, are_gone).await);
+    }
+}
+
+/// Waits for the sweep of a backend that may have forgotten rows of a space, unless that backend is still down.
+pub(super) async fn swept(
+    tiering: &Tiering,
+    (namespace, backend): (NamespaceId, Backend),
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    let has_had_rows = || tiering.engine().is_some_and(|engine| engine.has_had_rows(namespace, backend));
+    let store = tiering.stores.get(backend).filter(|store| store.setbacks.has_forgotten_rows() && has_had_rows());
+    let Some(store) = store else { return Ok(()) };
+    if store.ping(Deadline::after(CALL_TIMEOUT).earlier(deadline)).await.is_err() {
+        return Ok(());
+    }
+    wait(tiering, backend.into(), deadline, |_, _| !store.setbacks.has_forgotten_rows()).await
 }
 
 /// Like [`settled`], for the rows of one space, in its backend and in the journal.

@@ -1,6 +1,8 @@
 //! Collects the signs that a backend was set back: that it has returned to an earlier state, with rows that were deleted
 //! or overwritten since. The index hides those rows, but a rebuild of the index would revive them.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use parking_lot::Mutex;
 use ringhold_backends::{Stamp, row::is_tombstone};
 use tokio::sync::Notify;
@@ -9,6 +11,8 @@ use tokio::sync::Notify;
 pub(super) struct Setbacks {
     state: Mutex<State>,
     noticed: Notify,
+    /// Whether the backend was down when this node started, and has not been swept since.
+    has_forgotten_rows: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -49,6 +53,15 @@ impl Setbacks {
     /// Records the start of a sweep, which covers the driver's setbacks up to `count`.
     pub(super) fn begin_sweep(&self, count: u64) {
         *self.state.lock() = State { reported: count, is_due: false, is_sweeping: true };
+    }
+
+    /// Returns whether the backend may have rows of evicted items that no node remembers.
+    pub(super) fn has_forgotten_rows(&self) -> bool {
+        self.has_forgotten_rows.load(Relaxed)
+    }
+
+    pub(super) fn set_forgotten_rows(&self, has_any: bool) {
+        self.has_forgotten_rows.store(has_any, Relaxed);
     }
 
     pub(super) fn end_sweep(&self) {

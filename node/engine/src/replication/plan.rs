@@ -44,8 +44,11 @@ struct Planned<'a> {
     key: EffectKey,
     existing: Option<Existing>,
     record: Option<Record>,
-    /// Whether an invalidation has removed the key's record.
-    is_invalidated: bool,
+    /// Why the key's record was removed. An invalidation outranks an eviction, and all other reasons count as a delete.
+    reason: Reason,
+    /// The last other record that the plan both stores and evicts or invalidates. It never reaches the table, but its row
+    /// is in the backend.
+    unseen: Option<(Block, Reason)>,
     /// The last pending write that the plan both stores and invalidates. It never reaches the table, but its row in the
     /// journal must still hide the value that it overwrote.
     invalidated_write: Option<Block>,
@@ -194,10 +197,14 @@ impl<'a> Plan<'a> {
             return false;
         }
         let removed = planned.record.take();
-        if reason == Reason::Invalidated {
-            planned.is_invalidated = true;
-            if let Some(Record { block, .. }) = removed.filter(|record| record.block.is_dirty()) {
-                planned.invalidated_write = Some(block);
+        if matches!(reason, Reason::Invalidated | Reason::Evicted) {
+            if planned.reason != Reason::Invalidated {
+                planned.reason = reason;
+            }
+            match removed.map(|record| record.block).filter(Block::has_row) {
+                Some(block) if !block.is_dirty() => planned.unseen = Some((block, reason)),
+                Some(block) if reason == Reason::Invalidated => planned.invalidated_write = Some(block),
+                _ => {}
             }
         }
         self.charge(shard, at, None)
@@ -320,7 +327,8 @@ impl<'a> Plan<'a> {
             key,
             existing,
             record: None,
-            is_invalidated: false,
+            reason: Reason::Deleted,
+            unseen: None,
             invalidated_write: None,
             charge,
             last: 0,
@@ -393,12 +401,11 @@ impl Planned<'_> {
             && (is_cleared || self.record.is_none())
         {
             let unlinked = shard.unlink(shared, at);
-            let reason = if self.is_invalidated { Reason::Invalidated } else { Reason::Deleted };
             shard.drop_row(
                 shared,
                 (unlinked.space, self.hash),
                 &unlinked.record.block,
-                ((!is_cleared).then_some(reason), 0),
+                ((!is_cleared).then_some(self.reason), 0),
             );
             if let Some(block) = self.invalidated_write.filter(|_| !is_cleared) {
                 shard.drop_unseen_row(shared, (self.info, self.hash), &block);
@@ -408,6 +415,9 @@ impl Planned<'_> {
             }
             to_drop = Some(unlinked.record.block);
             existing = None;
+        }
+        if let Some((block, reason)) = self.unseen {
+            shard.drop_unseen_shared_row(shared, (self.info, self.hash), &block, reason);
         }
         let Some(record) = self.record else { return to_drop };
         let tick = shared.tick();

@@ -108,6 +108,23 @@ impl Shard {
         self.drop_rows(shared, (info.number, location), (block, state), (Some(Reason::Invalidated), 0));
     }
 
+    /// Like [`Shard::drop_row`], for a stored record that was removed before it entered the table. It has no row on this
+    /// node's disk, but the primary may have written one to a shared backend.
+    pub(crate) fn drop_unseen_shared_row(
+        &self,
+        shared: &Shared,
+        (info, hash): (&SpaceInfo, u64),
+        block: &Block,
+        reason: Reason,
+    ) {
+        let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
+        let state = shared.local.state(location, block);
+        if !state.is_local {
+            shared.note_row(info, block);
+            self.drop_rows(shared, (info.number, location), (block, state), (Some(reason), 0));
+        }
+    }
+
     fn drop_rows(
         &self,
         shared: &Shared,

@@ -106,7 +106,7 @@ impl Engine {
         self.is_dirty(location) || self.has_dropped(location.backend, location)
     }
 
-    /// Returns how many rows of items that clients have removed were not queued because the queue was full. Only a
+    /// Returns how many rows of removed or evicted items were not queued because the queue was full. Only a
     /// sweep of the backend deletes such rows. Returns `None` if sweeps have already deleted all of them.
     pub fn lost_rows(&self, of: impl Into<Rows>) -> Option<u64> {
         let queue = self.shared.dropped.of(of);

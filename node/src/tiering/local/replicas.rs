@@ -107,14 +107,16 @@ impl Tiering {
         deadline: Deadline,
     ) -> Result<(), Fault> {
         if !self.engine().is_some_and(|engine| engine.has_had_local_rows(namespace, backend)) {
-            return removals::settled_in(self, namespace, backend, deadline).await;
+            removals::settled_in(self, namespace, backend, deadline).await?;
+            return removals::swept(self, space, deadline).await;
         }
         // The other ranges may have lost items too.
         removal.unfinished.iter().for_each(|range| drop(self.unconfirmed.begin(space, Some(*range))));
         let (request, ranges) = (SettleRequest::of_space(space), removal.done.iter().copied().collect());
         let (here, there) =
             tokio::join!(settle(self, &request, deadline), ask_replicas(self, &request, ranges, deadline));
-        here.and(there)
+        here.and(there)?;
+        removals::swept(self, space, deadline).await
     }
 
     /// Returns the members whose disks a request is waiting for, in the ranges that this node leads and that can spare them.

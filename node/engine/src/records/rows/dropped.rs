@@ -77,7 +77,7 @@ pub(crate) struct Queue {
     /// The locations and sequence numbers of the queued rows that a restart would restore as items if they were not
     /// deleted first.
     pub locations: BTreeSet<(RecordLocation, u64)>,
-    /// The number of rows whose items a client has removed, but that were not queued because the queue was full. Only a
+    /// The number of rows of removed or evicted items that were not queued because the queue was full. Only a
     /// sweep of the backend deletes them.
     pub lost: u64,
     /// The value of `lost` when the last completed sweep of the backend began. That many of those rows are gone.
@@ -114,7 +114,8 @@ impl Dropped {
     pub(crate) fn add(&self, rows: Rows, mut row: DroppedRow, deletion: Deletion) {
         let mut queue = self.of(rows);
         if queue.len() >= if deletion == Deletion::Optional { WAITING_MAX } else { KEPT_MAX } {
-            queue.lost += u64::from(deletion == Deletion::Awaited);
+            queue.lost +=
+                u64::from(deletion == Deletion::Awaited || (deletion == Deletion::Owed && rows != Rows::Journal));
             return;
         }
         row.number = queue.next;

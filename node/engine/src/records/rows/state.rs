@@ -112,10 +112,11 @@ impl StoredState {
                     Some(Reason::Evicted) => Deletion::Owed,
                     Some(Reason::Deleted | Reason::Invalidated) => Deletion::Awaited,
                 };
-                // A delete removes a shared row first, but an invalidation only queues it. The replicas queue it too wherever
-                // the primary's death must not leave the row behind.
+                // A delete removes a shared row first, but an invalidation or an eviction only queues it. The replicas queue it
+                // too, because no later removal would find a row that the primary's death has left behind.
                 let is_invalidated = reason == Some(Reason::Invalidated);
-                let is_for_replicas = is_invalidated || (is_dirty && deletion != Deletion::Optional);
+                let is_for_replicas =
+                    is_invalidated || reason == Some(Reason::Evicted) || (is_dirty && deletion != Deletion::Optional);
                 let deletes_shared_row =
                     self.held != Held::Whole && reason != Some(Reason::Wiped) && (is_primary || is_for_replicas);
                 let lacks_journal = is_invalidated && is_dirty && self.is_unwritten;
@@ -151,16 +152,16 @@ mod tests {
         (Whole,    false, true,  "- - - -",   "- - - - - -",        "- - - - - -"),
         (Whole,    true,  false, "w w - -",   "o o o d A A",        "o o o d A A"),
         (Whole,    true,  true,  "w w - -",   "o A o d A A",        "o A o d A A"),
-        (Stub,     false, false, "- - - -",   "o o - d A A",        "- - - - - A"),
-        (Stub,     false, true,  "- - - -",   "o A - d A A",        "- - - - - A"),
+        (Stub,     false, false, "- - - -",   "o o - d A A",        "- - - d - A"),
+        (Stub,     false, true,  "- - - -",   "o A - d A A",        "- - - d - A"),
         (Stub,     true,  false, "w w - -",   "o o o d A A",        "o o o d A A"),
         (Stub,     true,  true,  "w w - -",   "o A o d A A",        "o A o d A A"),
-        (Uncached, false, false, "- - - -",   "o o - d A A",        "- - - - - A"),
-        (Uncached, false, true,  "- - - -",   "o A - d A A",        "- - - - - A"),
+        (Uncached, false, false, "- - - -",   "o o - d A A",        "- - - d - A"),
+        (Uncached, false, true,  "- - - -",   "o A - d A A",        "- - - d - A"),
         (Uncached, true,  false, "- - - -",   "o o o d A A",        "o o o d A A"),
         (Uncached, true,  true,  "- - - -",   "o A o d A A",        "o A o d A A"),
-        (Cached,   false, false, "- - - -",   "o o - d A A",        "- - - - - A"),
-        (Cached,   false, true,  "- - p -",   "o A - d A A",        "- - - - - A"),
+        (Cached,   false, false, "- - - -",   "o o - d A A",        "- - - d - A"),
+        (Cached,   false, true,  "- - p -",   "o A - d A A",        "- - - d - A"),
         (Cached,   true,  false, "w - - -",   "o o o d A A",        "o o o d A A"),
         (Cached,   true,  true,  "w - p -",   "o A o d A A",        "o A o d A A"),
         (Dirty,    false, false, "wf wf p j", "oj Aj j dj Aj Aj",   "j Aj j dj Aj Aj"),
