@@ -126,11 +126,6 @@ impl Client {
         self.send_and_read(self.request(method, path).timeout(self.timeout)).await
     }
 
-    /// Like [`Self::call`], but returns `None` if the backend named in `path` is not configured.
-    pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
-        self.send_unless(self.request(method, path), |_, text| explain::is_unconfigured(text)).await
-    }
-
     /// Like [`Self::call`], but returns `None` if the router is of a release that lacks the route.
     pub(crate) async fn call_if_known(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
         self.send_if_known(self.request(method, path)).await

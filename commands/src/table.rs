@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::LazyLock};
 
 use ringhold_model::FeatureLevel;
 
-use crate::{Blocking, Context, Environment, Error, Keyspace, Reply, data, events::Naming};
+use crate::{Blocking, Context, Environment, Error, Keyspace, Reply, TimeUnit, data, events::Naming};
 
 /// The reason for refusing TTLs on hash fields below feature level 4.
 pub const FIELD_TTLS_NOT_UPGRADED: &str = "TTLs on hash fields work when all nodes are upgraded";
@@ -181,6 +181,19 @@ impl CommandSpec {
             }
             Permission::ReadWrite => matches!(self.name, "getex" | "getdel" | "getset" | "hgetex" | "hgetdel"),
         }
+    }
+
+    /// Returns whether the command deletes its keys unconditionally. An expiry that has passed at `now_ms` does that too.
+    pub fn is_removal(&self, args: &[impl AsRef<[u8]>], now_ms: impl FnOnce() -> u64) -> bool {
+        let (unit, time) = match (self.name, args) {
+            ("del" | "unlink", _) | ("getdel" | "delex", [_]) => return true,
+            ("expire", [_, time]) => (TimeUnit::SECONDS, time),
+            ("pexpire", [_, time]) => (TimeUnit::MILLIS, time),
+            ("expireat", [_, time]) => (TimeUnit::UNIX_SECONDS, time),
+            ("pexpireat", [_, time]) => (TimeUnit::UNIX_MILLIS, time),
+            _ => return false,
+        };
+        matches!(unit.future_expiry(time.as_ref(), now_ms(), self.name), Ok(None))
     }
 
     /// Returns the group in which `COMMAND DOCS` lists the command.

@@ -13,6 +13,13 @@ pub(crate) struct Target {
     pub(crate) backend: Option<String>,
 }
 
+/// The backend to which a command is limited, if it covers all of them otherwise.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct BackendFilter {
+    #[arg(short, long, value_name = "NAME", value_parser = parse::name, help = help::backend_filter())]
+    pub(crate) backend: Option<String>,
+}
+
 /// `get`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct GetArgs {
@@ -168,7 +175,7 @@ pub(crate) struct DeleteArgs {
     #[arg(required = true)]
     pub(crate) keys: Vec<String>,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: BackendFilter,
 }
 
 /// `keys`.
@@ -263,7 +270,7 @@ pub(crate) struct ExportArgs {
     #[arg(short, long)]
     pub(crate) pattern: Option<String>,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: BackendFilter,
 }
 
 /// What happens to a key that exists.
@@ -305,11 +312,11 @@ pub(crate) struct ClearArgs {
     /// Only items whose key matches
     #[arg(required_unless_present = "all", conflicts_with = "all")]
     pub(crate) pattern: Option<String>,
-    /// Remove everything in the namespace, from all backends unless one is named
+    /// Remove everything in the namespace
     #[arg(long)]
     pub(crate) all: bool,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: BackendFilter,
 }
 
 /// `invalidate`.
@@ -322,7 +329,7 @@ pub(crate) struct InvalidateArgs {
     #[arg(short, long)]
     pub(crate) pattern: Option<String>,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) target: BackendFilter,
 }
 
 /// `warm`.

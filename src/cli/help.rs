@@ -40,6 +40,11 @@ pub(super) fn backends() -> String {
     format!("Backend to work on: {words} [default: the cluster's]")
 }
 
+pub(super) fn backend_filter() -> String {
+    let words = any_of(Backend::ALL.iter().map(|word| word.as_str()));
+    format!("Only this backend: {words} [default: all]")
+}
+
 fn any_of(words: impl Iterator<Item = &'static str>) -> String {
     let words: Vec<_> = words.collect();
     match words.split_last() {

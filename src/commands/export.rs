@@ -77,7 +77,6 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
         .query("pattern", arguments.pattern.as_deref())
         .query("backend", arguments.target.backend.as_deref());
     let mut response = client.with_stall_timeout(|| 0, client.open(client.request(Method::GET, &path))).await?;
-    left_out::warn_of_export(response.headers());
     let mut target = Target::create(file)?;
     let mut tail = Tail::default();
     let bar = progress::bytes("export", None);

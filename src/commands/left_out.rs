@@ -1,14 +1,14 @@
-//! Notes that tell users what `delete`, `clear`, `export` and `import` leave out.
+//! Notes that tell users what `export` and `import` leave out.
 
 use std::{fs::File, io::Read, path::Path as FilePath};
 
-use reqwest::{Method, header::HeaderMap};
+use reqwest::Method;
 use ringhold_model::key::DEFAULT_NAMESPACE;
 
 use super::backup::{MAGIC, counted};
 use crate::{
     cli::ExportArgs,
-    client::{ApiResponse, Client, Path},
+    client::{Client, Path},
     failure::Failure,
     fields::Fields,
     terminal::print_note,
@@ -16,27 +16,6 @@ use crate::{
 
 /// The maximum number of other namespaces that a note lists by name.
 const NAMED_MAX: usize = 10;
-
-/// Warns if the response to a `delete` or `clear` names other backends. `items` describes what they still hold.
-pub(super) fn warn_of_removal(response: &ApiResponse, items: &str) {
-    let backends =
-        response.fields().get("other_backends").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
-    for backend in backends.unwrap_or_default() {
-        print_note(&format!(
-            "warning: the backend {backend} still has {items}; repeat the command with --backend {backend}"
-        ));
-    }
-}
-
-/// Warns if the headers of an export name other backends.
-pub(super) fn warn_of_export(headers: &HeaderMap) {
-    let backends = headers.get("x-cache-other-backends").and_then(|list| list.to_str().ok());
-    for backend in backends.into_iter().flat_map(|list| list.split(',')).map(str::trim) {
-        print_note(&format!(
-            "warning: the backend {backend} has matching items too; export them with --backend {backend}"
-        ));
-    }
-}
 
 /// Prints what an export has left out, naming the other backends and namespaces that hold items and that the caller may
 /// see.
@@ -47,11 +26,10 @@ pub(super) async fn note_export(arguments: &ExportArgs, client: &Client, namespa
     };
     let mut places = Vec::new();
     // The export has succeeded, so a failure here only makes the note less specific.
-    if let Ok(response) = client.call(Method::GET, &Path::new("/api/cache/analytics/backends")).await {
-        let is_exported = |row: &Fields<'_>| match &arguments.target.backend {
-            Some(backend) => row.text("backend").as_ref() == Some(backend),
-            None => row.get("is_default").is_some_and(|is_default| is_default.get() == "true"),
-        };
+    if let Some(named) = &arguments.target.backend
+        && let Ok(response) = client.call(Method::GET, &Path::new("/api/cache/analytics/backends")).await
+    {
+        let is_exported = |row: &Fields<'_>| row.text("backend").as_ref() == Some(named);
         let rows = response.list("backends").unwrap_or_default();
         places.extend(rows.iter().filter(|row| !is_exported(row)).filter_map(|row| holding(row, "backend", "backend")));
     }
@@ -65,8 +43,9 @@ pub(super) async fn note_export(arguments: &ExportArgs, client: &Client, namespa
         }
     }
     let places = if places.is_empty() { String::new() } else { format!(": {}", places.join(", ")) };
+    let backends = if arguments.target.backend.is_some() { " and backends" } else { "" };
     print_note(&format!(
-        "note: an export leaves out the configuration, quotas, API keys, and other namespaces and backends{places}. \
+        "note: an export leaves out the configuration, quotas, API keys, and other namespaces{backends}{places}. \
          `ringhold backup` saves everything."
     ));
 }

@@ -3,7 +3,6 @@
 use reqwest::Method;
 use serde_json::{json, value::RawValue};
 
-use super::left_out;
 use crate::{
     cli::{DeleteArgs, GetArgs, Output},
     client::{ApiResponse, Client, Path},
@@ -61,7 +60,6 @@ pub(super) async fn delete(arguments: &DeleteArgs, client: &Client) -> Result<()
     let mut missing = Vec::new();
     for key in &arguments.keys {
         let response = delete_one(key, arguments.target.backend.as_deref(), client).await?;
-        left_out::warn_of_removal(&response, &format!("{key:?}"));
         let fields = response.fields();
         let is_found = fields.get("found").is_some_and(|found| found.get() == "true");
         let is_missing = !is_found && fields.number("deleted_count").unwrap_or_default() == 0;

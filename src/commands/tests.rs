@@ -235,6 +235,7 @@ fn every_other_command_asks_its_endpoint() {
         (&["analytics", "ttl"], "GET /api/cache/analytics/ttl "),
         (&["keys", "--offset", "5"], "GET /api/cache/keys?limit=100&offset=5 "),
         (&["clear", "--all", "-b", "file"], "POST /api/cache/clear?backend=file "),
+        (&["clear", "--all"], "POST /api/cache/clear "),
         (&["clear", "t:*"], "POST /api/cache/clear?pattern=t%3A%2A "),
         (&["invalidate", "--tag", "a"], "POST /api/cache/invalidate "),
         (&["delete", "a"], "DELETE /api/cache/delete/a "),
@@ -247,22 +248,6 @@ fn every_other_command_asks_its_endpoint() {
         let (ended, seen) = Canned::responding(&[(200, list)]).run(line);
         ended.unwrap_or_else(|failure| panic!("{line:?}: {failure:?}"));
         assert!(seen[0].starts_with(request), "{line:?}: {seen:?}");
-    }
-}
-
-#[test]
-fn clearing_all_means_every_backend_that_there_is() {
-    let unconfigured = r#"{"detail": [{"type": "not_available", "loc": ["query", "backend"], "msg": "no"}]}"#;
-    let cleared = r#"{"success": true, "deleted_count": 2}"#;
-    let responses = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (503, "{}")];
-    let (ended, seen) = Canned::responding(&responses).run(&["clear", "--all"]);
-    assert!(message(ended).contains("HTTP 503"), "one that fails is told");
-    for (request, backend) in seen.iter().zip(["memory", "redis", "memcached", "database", "file"]) {
-        assert!(request.starts_with(&format!("POST /api/cache/clear?backend={backend} ")), "{seen:?}");
-    }
-    let responses = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (200, cleared)];
-    for output in ["table", "json"] {
-        Canned::responding(&responses).run(&["clear", "--all", "-o", output]).0.unwrap();
     }
 }
 

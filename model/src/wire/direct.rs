@@ -45,7 +45,8 @@ impl<'a> PointRequest<'a> {
 
 /// The header of a frame. `ops` is the number of operations, which postcard writes before the list's elements.
 impl PointFrame<usize> {
-    fn read_head(bytes: &[u8]) -> Result<(Self, &[u8]), WireError> {
+    /// Decodes the header, and returns the bytes that follow it.
+    pub fn read_head(bytes: &[u8]) -> Result<(Self, &[u8]), WireError> {
         let mut parts = Parts(bytes);
         parts.head().map_or_else(|| decode_next(bytes), |head| Ok((head, parts.0)))
     }

@@ -176,8 +176,8 @@ methods! {
     SharedFence = 66,
     /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
     SharedRemove = 67,
-    /// Like `PointWith`. If other backends hold any of the keys, the response is followed by a `Vec<(&str, Backend)>` of
-    /// them. Needs feature level 6 (data channel).
+    /// Like `PointWith`. If other backends may hold any of the keys, the response is followed by a `Vec<(&str, Backend)>`
+    /// of them. Needs feature level 6 (data channel).
     PointAndBackends = 68,
 }
 

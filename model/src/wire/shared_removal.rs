@@ -48,7 +48,7 @@ pub struct SharedFenceRequest<'a> {
 pub struct SharedFenceReply {
     /// For each selector, whether a transaction holds an item that it covers.
     pub is_held: Vec<bool>,
-    /// The backends other than `memory` in which a removal can have an effect on this node.
+    /// The backends in which a removal can have an effect on this node. Nodes below feature level 8 never name `memory`.
     pub backends: Vec<Backend>,
 }
 

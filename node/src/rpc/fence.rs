@@ -7,7 +7,7 @@ use ringhold_model::{
 use ringhold_rpc::{Call, Handled};
 
 use super::many::read;
-use crate::{node::Node, tiering::index_rebuild};
+use crate::node::Node;
 
 /// Handles `Method::Fence` and `Method::SharedFence` on the connection's task, so that the requests of one router take
 /// effect in order.
@@ -23,15 +23,10 @@ fn respond(node: &Node, call: Call<'_>) -> Result<(), Fault> {
     let request: SharedFenceRequest<'_> = read(&call.body)?;
     // A node that is behind the router does not know yet which ranges it leads, or whether they were reset.
     let is_behind = engine.applied_index() < request.view;
-    let can_matter = |backend: &Backend| {
-        is_behind
-            || !index_rebuild::is_complete(&node.tiering, *backend)
-            || engine.has_used(request.namespace, *backend)
-    };
-    let others = Backend::ALL.iter().copied().filter(|backend| *backend != Backend::Memory);
+    let can_matter = |backend: &Backend| is_behind || node.tiering.may_have_items(engine, request.namespace, *backend);
     let reply = SharedFenceReply {
         is_held: engine.shared_fence(&request, now)?,
-        backends: others.filter(can_matter).collect(),
+        backends: Backend::ALL.iter().copied().filter(can_matter).collect(),
     };
     call.reply.write(&reply).map_err(|_| Fault::Malformed)
 }

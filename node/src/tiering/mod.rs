@@ -22,7 +22,7 @@
 //!
 //! Reading order: `ringhold_backends` → `form` → `budget` → `write_health` → `setbacks` → `disk` →
 //! `store` → `stores` → `state` → `first_use` → `folder` → `keys` → `removals` →
-//! `row_record` → `local` → `index_rebuild` → `cleaner` → `behind` → `requests`.
+//! `row_record` → `local` → `index_rebuild` → `presence` → `cleaner` → `behind` → `requests`.
 
 pub(crate) mod behind;
 mod budget;
@@ -36,6 +36,7 @@ pub(crate) mod index_rebuild;
 mod keys;
 pub(crate) mod local;
 mod own_operations;
+mod presence;
 pub(crate) mod removals;
 pub(crate) mod requests;
 mod row_record;

@@ -83,7 +83,7 @@ impl Operation for BatchCommand<'_> {
     fn subject(&self) -> Option<Subject<'_>> {
         let (key, access) = match &self.route {
             Route::Direct(key, action, _) => (key, Access::of(action)),
-            Route::Program(key, program) => (key, if program.is_write() { Access::Change } else { Access::Read }),
+            Route::Program(key, program) => (key, program.access()),
             Route::Script(key, _) => (key, Access::Change),
             Route::Compound(_) | Route::Publish => return None,
         };

@@ -89,7 +89,7 @@ async fn the_partial_commands_say_what_they_leave_out() {
     api.post("/api/cache/set", &json!({"key": "third", "value": 3, "backend": "file"})).await.ok();
     shell.run(&api, "backup all", 0).await;
     let cases: [(&str, i32, &[&str]); 8] = [
-        ("export items", 0, &["leaves out", ": backend file (1 item), namespace db1 (1 item).", "`ringhold backup`"]),
+        ("export items", 0, &["leaves out", ": namespace db1 (1 item).", "`ringhold backup`"]),
         ("import items", 0, &["leaves out", "`ringhold restore`"]),
         ("cluster backup state", 0, &["leaves out all items", "`ringhold backup`"]),
         ("cluster restore state --data new", 0, &["leaves out all items", "`ringhold restore`"]),

@@ -81,7 +81,7 @@ pub(crate) async fn fill(api: &Api, count: usize) {
 
 /// Checks that the namespace holds exactly the items of [`fill`].
 async fn assert_filled(api: &Api, count: usize) {
-    let export = api.get("/api/cache/export").await.ok();
+    let export = api.get("/api/cache/export?backend=memory").await.ok();
     assert_eq!((&export["total_items"], &export["complete"]), (&json!(count), &json!(true)));
     (0..count).for_each(|number| assert_eq!(export["data"][format!("k{number}")]["value"], number));
 }

@@ -277,4 +277,6 @@ impl FeatureLevel {
     pub const REVOKED_KEYS: Self = Self::V8;
     /// The cluster state has format version 8, if version 7 cannot hold it.
     pub const STATE_FORMAT_8: Self = Self::V8;
+    /// The response to a shared fence also says whether the namespace uses `memory`.
+    pub const MEMORY_USE: Self = Self::V8;
 }

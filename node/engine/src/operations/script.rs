@@ -1,12 +1,14 @@
 //! Runs a Lua script on the one key that it declares.
 //!
 //! The script runs under its shard's lock, so its budget is small. If it uses another key, calls anything but a data
-//! command or exceeds a limit, it is declined with nothing written, and the router runs it instead.
+//! command or exceeds a limit, it is declined with nothing written, and the router runs it instead. The same holds if it
+//! deletes its key in a namespace with items in other backends, which only the router can delete from.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use ringhold_commands::{Environment, Reply};
 use ringhold_model::{
+    config::Backend,
     key::key_bytes,
     wire::{Fault, PROGRAM_COMMANDS_MAX, SCRIPT_BYTES_MAX, ScriptCode, take_command},
 };
@@ -82,6 +84,7 @@ impl OneKey<'_> {
                 Some((name, [])) if name.eq_ignore_ascii_case(b"time") => {
                     result.time(*now_us.get_or_insert_with(|| self.unique_time_us()));
                 }
+                Some((name, args)) if self.may_remove_elsewhere(name, args, environment) => break,
                 Some((name, args)) if is_plain(name, args, code, environment) => {
                     self.run_command(name, args, environment, &mut result)?
                 }
@@ -90,6 +93,17 @@ impl OneKey<'_> {
             step = run.resume(&result.out);
         }
         Err(Fault::RunInRouter)
+    }
+
+    fn may_remove_elsewhere(&self, name: &[u8], args: &[&[u8]], environment: Environment) -> bool {
+        let (engine, info) = (self.stage.engine, self.stage.context.info);
+        let is_in_use = |backend: &Backend| {
+            let view = engine.view.load();
+            let other = view.space(info.namespace, *backend).filter(|_| *backend != info.backend);
+            other.is_some_and(|other| other.seen_rows.any.load(Relaxed))
+        };
+        ringhold_commands::find(name).is_some_and(|spec| spec.is_removal(args, || environment.now_ms))
+            && Backend::ALL.iter().any(is_in_use)
     }
 
     /// Returns a distinct time in microseconds for each run. The engine's clock has only milliseconds, but scripts use

@@ -142,6 +142,10 @@ impl Claims {
         }
     }
 
+    pub(crate) fn has(&self, place: Place, now_ms: u64) -> bool {
+        self.find_valid(place, now_ms).is_some()
+    }
+
     fn find_valid(&self, (space, hash): Place, now_ms: u64) -> Option<&Claim> {
         self.spaces.get(&space)?.get(&hash).filter(|claim| claim.ends_at_ms > now_ms)
     }

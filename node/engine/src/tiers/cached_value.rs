@@ -67,6 +67,16 @@ impl Engine {
         shard.is_live(slot, now.mono_ms).then(|| block.is_in_tiers().then_some(strategy))
     }
 
+    /// Returns whether a delete of the key would remove a record, even a stale one, or end a claim.
+    pub fn has_record_or_claim(&self, location: RecordLocation, key: &str, now: Now) -> bool {
+        let view = self.view.load();
+        let Some(info) = view.space(location.namespace, location.backend) else { return false };
+        let shard = self.shard_of(location.hash).lock();
+        let slot = shard.find(info.number, location.hash, key.as_bytes()).map(|at| shard.slots.get(at));
+        slot.is_some_and(|slot| shard.is_kept(slot, now.mono_ms))
+            || shard.claims.has((info.number, location.hash), now.mono_ms)
+    }
+
     /// Returns a copy of `block` with `text`, which was read from the record's row, as its value.
     ///
     /// # Errors

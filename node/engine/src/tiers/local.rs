@@ -289,6 +289,12 @@ impl Engine {
         self.has_had_rows(namespace, backend) || number.is_some_and(|number| self.shared.invalidations.is_kept(number))
     }
 
+    /// Returns whether a space has any record on this node, live or not.
+    pub fn has_records(&self, namespace: NamespaceId, backend: Backend) -> bool {
+        let Some(number) = self.view.load().space(namespace, backend).map(|info| info.number) else { return false };
+        self.shards.iter().any(|shard| shard.lock().space_at(number).is_some_and(|space| space.index.len() > 0))
+    }
+
     /// Like [`Engine::has_had_rows`], for rows on the nodes' own disks, including their journals.
     pub fn has_had_local_rows(&self, namespace: NamespaceId, backend: Backend) -> bool {
         self.view.load().space(namespace, backend).is_some_and(|info| info.seen_rows.local.load(Relaxed))

@@ -75,6 +75,12 @@ impl<'a> Index<'a> {
         self.has_no_rows() || (!self.is_ahead_of_engine(self.ranges()) && self.incomplete(self.ranges()).is_empty())
     }
 
+    /// Returns whether the key with this hash may have a row but no stub yet.
+    pub(super) fn may_lack(&self, hash: u64) -> bool {
+        let range = || std::iter::once(self.range_of(hash));
+        self.is_ahead_of_engine(range()) || !self.incomplete(range()).is_empty()
+    }
+
     /// Returns whether no node had written to the store as of `self.state`. A later row is either indexed by the primary
     /// that writes it, or comes from a former primary, which cannot acknowledge it.
     pub(super) fn has_no_rows(&self) -> bool {

@@ -54,6 +54,7 @@ pub use cluster::poll_state;
 pub use dispatch::mock_cluster;
 pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
+    UsedBackends,
 };
 pub use operations::{
     Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WarmUp,

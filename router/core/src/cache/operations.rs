@@ -31,6 +31,8 @@ pub enum Access {
     Read,
     /// Changes or deletes an existing item.
     Change,
+    /// Deletes an item unconditionally. If the operation names no backend, the key is deleted from all of them.
+    Remove,
     /// May create an item, and therefore creates the namespace if it does not exist.
     Store,
 }
@@ -45,6 +47,7 @@ impl Access {
             // A program or transaction step may not store anything, so it does not create the namespace. If the
             // namespace does not exist, the router runs the program itself and creates the namespace only if needed.
             Action::Run { .. } | Action::Transact { .. } => Self::Change,
+            Action::Delete { when, .. } if when.is_empty() => Self::Remove,
             Action::Delete { .. } | Action::Touch { .. } => Self::Change,
             Action::Edit { edit, .. } if edit.put.is_empty() => Self::Change,
             // A claim counts as a store, because its owner is about to store the item.
@@ -75,6 +78,11 @@ impl<'a> Subject<'a> {
     /// decides where it is read.
     pub const fn new(key: &'a str, backend: Option<Backend>, access: Access) -> Self {
         Self { key, backend, access, needs_primary: false }
+    }
+
+    /// Returns whether the operation deletes its key from all backends.
+    pub(super) fn removes_everywhere(&self) -> bool {
+        self.access == Access::Remove && self.backend.is_none()
     }
 }
 
@@ -125,7 +133,8 @@ pub trait Operations: Sync {
     /// the value without copying it. It must not keep the response for long, because that is a part of a connection's buffer.
     fn share_response(&self, _response: &Bytes) {}
 
-    /// Returns the place for the other backends that hold the operations' keys, if the front end wants to know them.
+    /// Returns the place for the other backends that may hold the operations' keys. Operations that have one reach only their
+    /// own backend, and leave the others to its owner.
     fn other_backends(&self) -> Option<&OtherBackends> {
         None
     }
@@ -348,6 +357,46 @@ impl Operations for Selected<'_> {
 
     fn other_backends(&self) -> Option<&OtherBackends> {
         self.ops.other_backends()
+    }
+}
+
+/// Operations whose responses also name the other backends of their keys.
+pub(super) struct WithOthers<'a> {
+    pub(super) ops: &'a dyn Operations,
+    pub(super) others: &'a OtherBackends,
+}
+
+impl Operations for WithOthers<'_> {
+    fn places(&self) -> usize {
+        self.ops.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.ops.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        self.ops.action(at)
+    }
+
+    fn when_held(&self) -> WhenHeld {
+        self.ops.when_held()
+    }
+
+    fn options(&self) -> PointOptions {
+        self.ops.options()
+    }
+
+    fn command(&self, at: usize) -> Option<&'static str> {
+        self.ops.command(at)
+    }
+
+    fn shared_value(&self, at: usize) -> Option<Bytes> {
+        self.ops.shared_value(at)
+    }
+
+    fn other_backends(&self) -> Option<&OtherBackends> {
+        Some(self.others)
     }
 }
 

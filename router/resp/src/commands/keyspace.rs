@@ -9,7 +9,7 @@ use ringhold_commands::glob::{pattern, prefix_of};
 use ringhold_commands::{Error, Reply, ScanOptions, ScanTarget, type_name};
 use ringhold_model::{key::key_bytes, pattern::Pattern, wire::ScanContent};
 use ringhold_router_core::{
-    cache::{Afterwards, Cache, Entry, Filter, PageRequest, Permission, Reach, Scope},
+    cache::{Cache, Entry, Filter, PageRequest, Permission, Reach, Scope},
     usage,
 };
 use ringhold_rpc::Deadline;
@@ -88,14 +88,14 @@ async fn flush_all(cx: &Context<'_>) -> Result<(), Error> {
     cx.cache.clearing_together(&namespaces, cx.deadline, clears).await?
 }
 
-/// Removes all keys of a database.
+/// Removes all keys of a database, from all backends.
 async fn flush(cx: &Context<'_>, database: usize) -> Result<(), Error> {
-    let deadline = Deadline::after(cx.front.shared.options.request_timeout);
-    let Some(namespace) = cx.session.namespace_of(database) else { return Ok(()) };
-    let Some(filter) = cx.cache.records(namespace, None, deadline).await? else { return Ok(()) };
+    let timeout = cx.front.shared.options.request_timeout;
+    let Some(name) = cx.session.namespace_of(database) else { return Ok(()) };
+    let Some(namespace) = cx.cache.find_namespace(name, Deadline::after(timeout)).await? else { return Ok(()) };
     cx.cache.confirm(&cx.session.caller)?;
     let caller = cx.session.caller.for_audit(format!("redis-{}", cx.session.id));
-    let removed = cx.cache.clear(filter, Some(caller), Afterwards::Speak, deadline).await?;
+    let removed = cx.cache.clear_everywhere(namespace, Some(caller), timeout).await.map_err(|failed| failed.failure)?;
     match removed.is_done {
         true => Ok(()),
         false => Err(Error::new("not every node has confirmed this command yet; repeating it is safe")),

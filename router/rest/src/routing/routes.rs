@@ -59,7 +59,6 @@ fn cors(origins: &[String]) -> CorsLayer {
         .expose_headers([
             X_REQUEST_ID,
             respond::X_CACHE_COVERAGE,
-            respond::other_backends::X_CACHE_OTHER_BACKENDS,
             header::ETAG,
             header::AGE,
             respond::CACHE_STATUS,

@@ -5,8 +5,9 @@
 //! and it runs behind a fence (rule O3).
 //!
 //! Reading order: `scan` (pages in hash order, and counts) → `listing` (pages in key order) → `removal` → `queue` →
-//! `sharing`.
+//! `sharing` → `all_backends`.
 
+mod all_backends;
 mod listing;
 mod queue;
 mod removal;

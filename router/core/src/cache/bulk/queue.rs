@@ -284,11 +284,12 @@ impl Drop for Waiting {
 }
 
 /// Adds the outcomes of walks to `all`.
-fn merged(mut all: Removed, outcomes: Vec<Outcome>) -> Outcome {
+pub(super) fn merged(mut all: Removed, outcomes: Vec<Outcome>) -> Outcome {
     let mut failure = None;
     for outcome in outcomes {
         match outcome {
             Ok(removed) => {
+                all.is_estimate |= removed.is_estimate;
                 (all.count, all.is_done) = (all.count + removed.count, all.is_done && removed.is_done);
                 all.coverage.join(&removed.coverage);
             }

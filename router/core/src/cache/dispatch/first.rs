@@ -85,7 +85,9 @@ impl Dispatcher {
             Box::pin(self.view.at_least(1, scope.deadline)).await;
             view = self.view.load_full();
         }
-        let mut first = FirstAttempt::plan(view, scope, ops);
+        let Some(mut first) = FirstAttempt::plan(view, scope, ops) else {
+            return self.execute_everywhere(scope, ops, on_outcome).await;
+        };
         self.budget.earn(first.sub_batches.len().max(1));
         // Reads get no operation ids. Nodes keep the results of all writes from the lowest unfinished id onwards, so a
         // slow read with an id would make them keep results longer.
@@ -109,13 +111,17 @@ impl Dispatcher {
 }
 
 impl FirstAttempt {
-    fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Self {
+    /// Returns `None` if an operation must reach other backends too, and nobody collects them yet.
+    fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Option<Self> {
         let (mut routes, mut sub_batches) = (SmallVec::with_capacity(ops.places()), SmallVec::<[SubBatch; 1]>::new());
         let (mut is_read, mut is_complete, mut has_read) = (true, true, false);
         let reads_nearby = !view.state.nearest_reads.is_empty() && may_read_nearby(&view, scope, ops);
         for at in 0..ops.places() {
             let mut route = Route { hash: 0, is_read: false, sub_batch: usize::MAX };
             if let Some(subject) = ops.subject(at) {
+                if subject.removes_everywhere() && ops.other_backends().is_none() {
+                    return None;
+                }
                 route.hash = view.hash(scope.namespace, subject.key);
                 let range = view.route(route.hash);
                 let op_is_read = subject.access == Access::Read;
@@ -149,7 +155,7 @@ impl FirstAttempt {
         if has_read && !is_read && reads_a_written_key(&routes, ops) {
             is_complete = false;
         }
-        Self { view, routes, sub_batches, is_read, is_complete }
+        Some(Self { view, routes, sub_batches, is_read, is_complete })
     }
 
     /// Sends each sub-batch to its node. Returns `false` at the first sub-batch that cannot be sent or whose node is

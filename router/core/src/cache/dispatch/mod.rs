@@ -27,6 +27,7 @@
 //! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
 //!    nodes to apply them.
 //! 7. `shared_removal`: the fence and the walk of several removals at once.
+//! 8. `everywhere` and `used_backends`: the other backends that a removal without a backend must reach.
 
 mod ask;
 mod attribution;
@@ -38,6 +39,7 @@ mod clear;
 mod counters;
 mod coverage;
 mod dispatcher;
+mod everywhere;
 mod fan_out;
 mod fence;
 mod first;
@@ -64,6 +66,7 @@ mod scan;
 mod shared_removal;
 #[cfg(test)]
 mod tests;
+mod used_backends;
 mod verdict;
 
 pub(crate) use ask::PerNode;
@@ -72,6 +75,7 @@ pub use counters::Counters;
 pub use coverage::Coverage;
 pub(crate) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::Scope;
+pub(crate) use everywhere::Leftover;
 pub use fan_out::Filter;
 pub(crate) use fan_out::NodeResult;
 pub(crate) use lease_holders::pause_for_election;
@@ -85,3 +89,4 @@ pub use progress::{Observer, Progress};
 pub use scan::Tagged;
 pub(crate) use scan::{FirstKeys, Total};
 pub(crate) use shared_removal::{SharedFence, SharedWalk};
+pub use used_backends::UsedBackends;

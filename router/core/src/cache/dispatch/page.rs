@@ -58,6 +58,11 @@ impl Entry {
         std::str::from_utf8(&self.key).unwrap_or_default()
     }
 
+    /// Returns the key's hash, which is the same in all backends.
+    pub const fn hash(&self) -> u64 {
+        self.hash
+    }
+
     fn bytes(&self) -> usize {
         self.key.len() + self.item.value.len() + self.item.metadata.as_ref().map_or(0, Bytes::len)
     }

@@ -5,7 +5,6 @@
 mod audit;
 mod diagnosis;
 mod node_reports;
-mod other_matches;
 mod survey;
 
 pub use diagnosis::{Findings, ReadSums};

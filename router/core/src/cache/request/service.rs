@@ -19,7 +19,7 @@ use crate::{
         admission::Admission,
         changes::SharedFeeds,
         dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
-        operations::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
+        operations::{Access, Item, Operation, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
     },
     identity::Caller,
     usage,
@@ -128,7 +128,7 @@ impl Cache {
     pub async fn one<T: Send>(
         &self,
         call: Call<'_>,
-        op: &One<'_>,
+        op: &impl Operation,
         convert: impl FnOnce(Outcome<'_>) -> T + Send,
     ) -> Result<T, Failure> {
         let (mut convert, mut converted) = (Some(convert), None);

@@ -195,12 +195,13 @@ impl<'a> Transaction<'a> {
         self.end_dry_run()?;
         self.prepare().await?;
         match self.method {
-            Method::Conditional => self.commit_conditionally().await,
+            Method::Conditional => self.commit_conditionally().await?,
             _ => {
                 self.stage_buffer().await?;
-                self.commit_holds().await.map(drop)
+                self.commit_holds().await?;
             }
         }
+        self.remove_from_other_backends().await.map(drop)
     }
 
     /// Ends an attempt and releases its holds. Returns `Ok` if the transaction is to run again from its first command.
@@ -223,7 +224,7 @@ impl<'a> Transaction<'a> {
         }
         (self.resolved, self.written_bytes, self.environment) = (0, 0, self.first_environment);
         (self.extra_round_trips.0, self.conditional.are_watched_checked) = (0, self.conditional.has_written());
-        self.keys.all.iter_mut().for_each(|key| (key.wave, key.is_guessed) = (0, false));
+        self.keys.all.iter_mut().for_each(|key| (key.wave, key.is_guessed, key.is_removed) = (0, false, false));
         self.stepwise.restart(self.keys.all.len());
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.reset(|key| self.is_pinned(key));

@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use crate::cache::Caller;
+use crate::cache::{Access, Caller, wall_ms};
 
 /// The size in bytes at which a program accepts no further commands.
 const PROGRAM_BYTES: usize = 4 << 20;
@@ -72,6 +72,7 @@ pub struct CommandProgram {
     packed: Vec<u8>,
     commands: usize,
     is_write: bool,
+    is_removal: bool,
     is_access: bool,
     protocol: Protocol,
     seed: u64,
@@ -82,7 +83,16 @@ impl CommandProgram {
     /// Creates an empty program whose replies use `protocol`.
     pub fn new(protocol: Protocol, value_bytes_max: usize) -> Self {
         let (packed, seed) = (Vec::with_capacity(128), rand::random());
-        Self { packed, commands: 0, is_write: false, is_access: false, protocol, seed, value_bytes_max }
+        Self {
+            packed,
+            commands: 0,
+            is_write: false,
+            is_removal: false,
+            is_access: false,
+            protocol,
+            seed,
+            value_bytes_max,
+        }
     }
 
     /// Returns whether another command may be appended.
@@ -95,12 +105,22 @@ impl CommandProgram {
         append_command(&mut self.packed, spec.name, args);
         self.commands += 1;
         self.is_write |= spec.is_write();
+        self.is_removal |= spec.is_removal(args, wall_ms);
         self.is_access |= spec.is_access;
     }
 
     /// Returns whether any of the program's commands may write.
     pub const fn is_write(&self) -> bool {
         self.is_write
+    }
+
+    /// Returns the access that the program needs if it runs without conditions.
+    pub const fn access(&self) -> Access {
+        match self {
+            Self { is_removal: true, .. } => Access::Remove,
+            Self { is_write: true, .. } => Access::Change,
+            _ => Access::Read,
+        }
     }
 
     /// Returns the action that runs the program if the conditions `when` hold.

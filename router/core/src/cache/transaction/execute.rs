@@ -5,11 +5,11 @@ use ringhold_model::{
     FeatureLevel,
     config::Backend,
     key::key_text,
-    wire::{Conflict, Fault},
+    wire::{Action, Conflict, Fault},
 };
 
 use super::{Abort, Attempt, Command, CommandProgram, Isolation, Terms, Transaction, Watched, conditional::as_seen};
-use crate::cache::{Cache, Call, Failure, One, Outcome, Reads, Reason};
+use crate::cache::{Access, Cache, Call, Failure, Operation, Outcome, Reads, Reason, Subject};
 
 impl Cache {
     /// Returns whether the nodes run programs and grant holds in a namespace, as far as the router knows. They still
@@ -67,7 +67,9 @@ impl Cache {
             let when = watched.first().and_then(|watched| as_seen(watched.version)).into_iter().collect();
             let reads = if commands.iter().any(|command| command.spec.needs_primary) { Reads::Strict } else { reads };
             let call = Call { caller: terms.caller, namespace, reads, deadline: terms.deadline };
-            let op = One { key: &key_text(key), backend: None, action: program.action(when) };
+            let (key, action) = (key_text(key), program.action(when));
+            let access = if watched.is_empty() { program.access() } else { Access::of(&action) };
+            let op = OnOneKey { subject: Subject::new(&key, None, access), action };
             let on_outcome = |outcome: Outcome<'_>| match outcome {
                 Outcome::Ran { replies, .. } => {
                     reply.out.extend_from_slice(&replies);
@@ -110,6 +112,22 @@ impl Cache {
             Err(Abort::WatchLost) => Ok(false),
             Err(abort) => Err(abort.into_failure()),
         }
+    }
+}
+
+/// The program of a transaction on one key.
+struct OnOneKey<'a> {
+    subject: Subject<'a>,
+    action: Action<'a>,
+}
+
+impl Operation for OnOneKey<'_> {
+    fn subject(&self) -> Option<Subject<'_>> {
+        Some(self.subject)
+    }
+
+    fn action(&self) -> Option<Action<'_>> {
+        Some(self.action.clone())
     }
 }
 

@@ -4,6 +4,8 @@ use std::collections::HashMap;
 
 use ringhold_model::NamespaceId;
 
+use crate::cache::OtherBackends;
+
 /// The maximum number of keys in a transaction that is sure to be isolated. A larger one is atomic only for each single
 /// key, except that a script tries to hold all its keys first.
 pub const ISOLATED_KEYS_MAX: usize = 1_000;
@@ -26,6 +28,8 @@ pub(super) struct Namespace {
     pub(super) id: Option<NamespaceId>,
     /// Whether an attempt has tried to store an item in the namespace, so that the next attempt has to create it.
     pub(super) is_needed: bool,
+    /// The other backends that may hold its keys, as the responses so far have reported them.
+    pub(super) others: OtherBackends,
     by_text: HashMap<Box<str>, KeyIndex>,
 }
 
@@ -43,6 +47,8 @@ pub(super) struct Key {
     pub(super) is_buffered: bool,
     /// Whether this attempt assumes that the key is missing instead of reading it, because it is a dry run.
     pub(super) is_guessed: bool,
+    /// Whether this attempt deletes the key from all backends.
+    pub(super) is_removed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -65,6 +71,7 @@ impl Keys {
                     name: namespace.to_owned(),
                     id: None,
                     is_needed: false,
+                    others: OtherBackends::default(),
                     by_text: HashMap::new(),
                 });
                 self.namespaces.len() - 1
@@ -78,6 +85,7 @@ impl Keys {
                 uses: 0,
                 is_buffered: false,
                 is_guessed: false,
+                is_removed: false,
             });
             key
         })

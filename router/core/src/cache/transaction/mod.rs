@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
-//! `attempt`, `keys` → `runner`, `stepwise` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
+//! `attempt`, `keys` → `runner`, `stepwise` → `holds`, `commit`, `conditional`, `removals` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
 
 mod attempt;
 mod buffer;
@@ -21,6 +21,7 @@ mod execute;
 mod holds;
 mod keys;
 mod memory;
+mod removals;
 mod retry;
 mod runner;
 mod send;

@@ -5,7 +5,7 @@ use ringhold_model::wire::{Action, Code, Edit, NewRecord, Step};
 use ringhold_rpc::Deadline;
 
 use super::{ISOLATED_KEYS_MAX, KeyIndex, Transaction};
-use crate::cache::{Access, Operations, Outcome, OwnedOutcome, Reads, Subject, WhenHeld, held};
+use crate::cache::{Access, Operations, OtherBackends, Outcome, OwnedOutcome, Reads, Subject, WhenHeld, held};
 
 /// The number of operations and the number of bytes at which a round trip accepts no further operations.
 const CHUNK: (usize, usize) = (4_096, 4 << 20);
@@ -42,6 +42,10 @@ impl Operations for InNamespace<'_> {
 
     fn when_held(&self) -> WhenHeld {
         self.when_held
+    }
+
+    fn other_backends(&self) -> Option<&OtherBackends> {
+        self.transaction.is_write.then(|| &self.transaction.keys.namespaces[self.namespace].others)
     }
 }
 

@@ -3,7 +3,6 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use futures_util::{FutureExt, future::try_join};
 use http::{
     HeaderMap, Method, StatusCode,
     header::{CONTENT_ENCODING, CONTENT_TYPE},
@@ -15,7 +14,7 @@ use ringhold_model::{
 };
 use ringhold_router_core::{
     Options, Shared,
-    cache::{Cache, Coverage, Failure, Filter, Removed},
+    cache::{Cache, Coverage, Failure, Removed},
     routers::Routers,
 };
 use ringhold_rpc::Deadline;
@@ -157,16 +156,6 @@ impl ApiState {
             None => Ok(()),
             Some(node) => Err(ApiError::invalid(parse::unconfigured(backend, node, loc))),
         }
-    }
-
-    /// Runs a clear or a part of an export, and meanwhile finds the other backends in which `filter` has matches.
-    pub(crate) async fn with_other_backends<T>(
-        &self,
-        filter: Option<Filter<'_>>,
-        work: impl Future<Output = Result<T, ApiError>>,
-    ) -> Result<(T, Vec<Backend>), ApiError> {
-        let Some(filter) = filter else { return Ok((work.await?, Vec::new())) };
-        try_join(work, self.cache.other_backends_matching(filter).map(Ok)).await
     }
 
     /// Looks up the request's namespace without creating it. Returns `None` if it does not exist, which readers treat

@@ -151,6 +151,11 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
         self.query("backend", schema::backend_word(), "The backend. If omitted, the default backend is used.")
     }
 
+    /// Adds the optional query parameter `backend` of a request that covers all backends without it.
+    pub(crate) fn backend_filter_param(self) -> Self {
+        self.query("backend", schema::backend_word(), "Use only this backend. If omitted, all backends are included.")
+    }
+
     pub(crate) fn pattern_param(self, description: &str) -> Self {
         self.query("pattern", schema::pattern(), description)
     }

@@ -31,13 +31,6 @@ pub(crate) fn cache_status() -> Header {
     header(Type::String, "Whether it is a hit, and the remaining TTL; `ttl=-1` if the item is stale (RFC 9211).")
 }
 
-pub(crate) fn other_backends_header() -> Header {
-    header(
-        Type::String,
-        "The other backends with matching items, separated by commas, if the request names no `backend`.",
-    )
-}
-
 pub(crate) fn etag() -> Header {
     header(Type::String, "The version of the item in quotes, if there is one.")
 }

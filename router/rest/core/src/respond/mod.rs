@@ -3,7 +3,6 @@
 //! Reading order: this file → `splice` (JSON writers) → `headers` → `request_id`.
 
 mod headers;
-pub mod other_backends;
 mod request_id;
 pub mod splice;
 

@@ -9,9 +9,7 @@ pub(super) mod route;
 pub(super) mod schemas;
 
 use ringhold_model::{config::Backend, wire::Action};
-use ringhold_router_core::cache::{
-    Access, Call, Caller, Operation, Operations, OtherBackends, Outcome, Reads, Subject, wall_ms,
-};
+use ringhold_router_core::cache::{Access, Call, Caller, Operation, Operations, Outcome, Reads, Subject, wall_ms};
 
 use self::{
     request::{KeyItem, SetItem},
@@ -108,7 +106,7 @@ pub(crate) async fn get_batch(
     };
     let namespace = request.parsed.namespace()?;
     let call = Call { caller, namespace, reads: reads(query.consistency), deadline };
-    let ops = Keys { keys: &keys, backend: query.backend, action: query.action(), others: None };
+    let ops = Keys { keys: &keys, backend: query.backend, action: query.action() };
     let done = match api.loading(call, &query)? {
         None => api.cache.run(call, &ops, &mut |at, outcome| on_outcome(at, outcome, Loader::Anybody)).await,
         Some(loading) => {
@@ -131,17 +129,17 @@ pub(crate) async fn delete_batch(
     refuse_in_headers(request.parsed.conditions()?, |_| false, "a transaction deletes keys with `if_version`")?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
-    let (mut writer, others) = (BatchWriter::new(&keys), OtherBackends::default());
+    let mut writer = BatchWriter::new(&keys);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let Some(key) = writer.item(at) else { return };
         match outcome {
-            Outcome::Deleted { found } => writer.results.deleted_beside(key, found, &others.of(key)),
+            Outcome::Deleted { found } => writer.results.deleted(key, found),
             outcome => writer.results.failed(Some(key), &api.unexpected(Some(outcome), CallKind::Write)),
         }
     };
     let call = Call { caller, namespace: request.parsed.namespace()?, reads: Reads::Fresh, deadline };
     let action = Action::Delete { n: 0, when: Vec::new() };
-    let ops = Keys { keys: &keys, backend, action, others: backend.is_none().then_some(&others) };
+    let ops = Keys { keys: &keys, backend, action };
     let coverage =
         coverage_counts(&api.to_api_error(api.cache.run(call, &ops, &mut on_outcome).await, CallKind::Write)?);
     Ok(ItemResponse::covered(coverage, writer.finish().into_deletes(&coverage)))
@@ -200,7 +198,6 @@ struct Keys<'k> {
     keys: &'k [KeyItem<'k>],
     backend: Option<Backend>,
     action: Action<'static>,
-    others: Option<&'k OtherBackends>,
 }
 
 impl Operations for Keys<'_> {
@@ -214,9 +211,5 @@ impl Operations for Keys<'_> {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         self.keys[at].is_ok().then(|| self.action.clone())
-    }
-
-    fn other_backends(&self) -> Option<&OtherBackends> {
-        self.others
     }
 }

@@ -13,7 +13,6 @@ use crate::{
         set::response::{Stored, stored},
     },
     error::ApiError,
-    respond::other_backends,
     respond::splice::{number, optional_string, raw},
 };
 
@@ -77,15 +76,9 @@ impl Results {
 
     /// Appends the result of a delete. `found` is whether the item existed.
     pub fn deleted(&mut self, key: &str, found: bool) {
-        self.deleted_beside(key, found, &[]);
-    }
-
-    /// Appends the result of a delete, with the other backends that still hold the key.
-    pub(super) fn deleted_beside(&mut self, key: &str, found: bool, others: &[Backend]) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         self.successful += usize::from(found);
         deleted(&mut self.out, key, found);
-        other_backends::add_field(&mut self.out, others);
         self.out.push(b'}');
     }
 

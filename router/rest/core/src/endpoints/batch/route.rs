@@ -57,7 +57,7 @@ pub(in crate::endpoints) fn delete_batch() -> Endpoint {
     item_endpoint!(POST "/api/cache/delete-batch", Write, DeleteBatch)
         .about("deleteBatch", "batches", "Delete many items", "Results keep the order of the request.")
         .in_namespace()
-        .backend_param()
+        .backend_filter_param()
         .required_raw_body("DeleteBatchRequest", json!(["user:123", "user:456"]))
         .responds_with(covered("The result for each key.", "DeleteBatchResponse", deleted_batch()), BATCH)
 }

@@ -24,18 +24,12 @@ use crate::{
     endpoints::progress::with_progress,
     error::{ApiError, CallKind},
     openapi::{example::COVERAGE, schema},
-    respond::other_backends,
 };
 
 pub(super) fn definitions() -> [Endpoint; 2] {
     let permission = Permission::Granted(Scope::Write, Reach::Namespace);
     let done = "The items were removed from every range.";
-    let cleared = Cleared {
-        message: message("Cleared", 42),
-        deleted_count: 42,
-        pattern: Some("user:*".into()),
-        other_backends: Vec::new(),
-    };
+    let cleared = Cleared { message: message("Cleared", 42), deleted_count: 42, pattern: Some("user:*".into()) };
     let tags = vec!["user".into(), "profile".into()];
     let pattern = Some("temp:*".into());
     let invalidated = Invalidated { message: message("Invalidated", 7), deleted_count: 7, tags, pattern };
@@ -45,12 +39,11 @@ pub(super) fn definitions() -> [Endpoint; 2] {
                 "clear",
                 "keys",
                 "Delete items",
-                "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace in \
-                 the selected backend. Without `backend`, the response names the other backends that have such items.",
+                "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace.",
             )
             .in_namespace()
             .pattern_param("Include only the keys that match this glob.")
-            .backend_param()
+            .backend_filter_param()
             .responds_as(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
         EndpointBuilder::new(Method::POST, "/api/cache/invalidate", permission, with_progress(invalidate))
             .about(
@@ -119,9 +112,6 @@ struct Cleared {
     /// The `pattern` of the request. Null if it had none.
     #[schema(required)]
     pattern: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(schema_with = schema::other_backends)]
-    other_backends: Vec<&'static str>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -144,28 +134,28 @@ fn message(verb: &str, count: u64) -> String {
 
 async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result<Covered<Cleared>, ApiError> {
     let (deadline, ClearParams { pattern, backend: named }) = (input.deadline, input.query);
-    let backend = api.backend(named, deadline, CallKind::Write).await?;
     if let Some(named) = named {
         api.check_configured(named, &["query", "backend"], deadline).await?;
     }
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
-    let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
-    let removal = async {
-        match filter {
-            None => Ok(api.cache.nothing_removed()),
-            Some(filter @ Filter { pattern: None, .. }) => {
-                let cleared =
-                    api.cache.clear(filter, caller(&input.head.extensions), Afterwards::Speak, deadline).await;
-                cleared.map_err(|failure| api.deletion_error(&failure, 0))
-            }
-            Some(filter) => remove(&api, Removal::new(filter.namespace, &[backend], filter.pattern, &[])).await,
+    let (cache, caller, timeout) = (&api.cache, caller(&input.head.extensions), api.options().request_timeout);
+    let removed = match (namespace, named, pattern.as_deref()) {
+        (None, ..) => Ok(cache.nothing_removed()),
+        (Some(namespace), None, None) => cache.clear_everywhere(namespace, caller, timeout).await,
+        (Some(namespace), None, Some(pattern)) => cache.remove_everywhere(namespace, pattern, timeout).await,
+        (Some(namespace), Some(backend), None) => {
+            let filter = Filter { namespace, backend, pattern: None };
+            cache.clear(filter, caller, Afterwards::Speak, deadline).await.map_err(Into::into)
+        }
+        (Some(namespace), Some(backend), pattern) => {
+            cache.remove_queued(Removal::new(namespace, &[backend], pattern, &[]), timeout).await
         }
     };
-    let (removed, others) = api.with_other_backends(filter.filter(|_| named.is_none()), removal).await?;
+    let removed = removed.map_err(|failed| api.deletion_error(&failed.failure, failed.count))?;
     let coverage = require_complete(&removed)?;
     let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
     let (message, deleted_count) = (message(verb, removed.count), removed.count);
-    Ok(Covered(Cleared { message, deleted_count, pattern, other_backends: other_backends::names(&others) }, coverage))
+    Ok(Covered(Cleared { message, deleted_count, pattern }, coverage))
 }
 
 async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Covered<Invalidated>, ApiError> {

@@ -4,8 +4,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use http::Method;
-use ringhold_model::{NamespaceId, config::Backend};
+use http::{HeaderMap, Method};
+use ringhold_model::config::Backend;
 use ringhold_router_core::cache::{self, Filter, Permission, Reach, Scope, Tagged};
 use ringhold_rpc::Deadline;
 use serde::Serialize;
@@ -37,7 +37,7 @@ pub(in crate::endpoints) fn definitions() -> [Endpoint; 2] {
             )
             .in_namespace()
             .pattern_param("Include only the keys that match this glob, as `clear` does.")
-            .backend_param()
+            .backend_filter_param()
             .responds_as("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
         EndpointBuilder::new(Method::POST, "/api/cache/invalidate/preview", permission, with_progress(invalidate))
             .about(
@@ -68,14 +68,8 @@ struct Preview {
 }
 
 async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result<Covered<Preview>, ApiError> {
-    let backend = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
-    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?;
-    let mut found = Matches::new(&api);
-    if let Some(namespace) = namespace {
-        let filter = Filter { namespace, backend, pattern: input.query.pattern.as_deref() };
-        found.add(&api, filter, &[], input.deadline).await?;
-    }
-    Ok(found.finish())
+    let ClearParams { pattern, backend } = input.query;
+    preview(&api, (&input.head.headers, input.deadline), backend, pattern.as_deref(), &[]).await
 }
 
 async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Covered<Preview>, ApiError> {
@@ -83,27 +77,27 @@ async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Co
     let (deadline, Invalidation { tags, pattern, backend: named }) = (input.deadline, input.body);
     let tags = tags.unwrap_or_default();
     let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
-    let mut found = Matches::new(&api);
-    if let Some(namespace) = api.namespace(&input.head.headers, deadline, CallKind::Read).await? {
-        let backends = match named {
-            Some(backend) => BTreeSet::from([backend]),
-            None => in_use(&api, namespace, deadline).await,
-        };
-        for backend in backends {
-            let filter = Filter { namespace, backend, pattern: pattern.as_deref() };
-            found.add(&api, filter, &tags, api.deadline()).await?;
-        }
-    }
-    Ok(found.finish())
+    preview(&api, (&input.head.headers, deadline), named, pattern.as_deref(), &tags).await
 }
 
-/// Returns `memory` and the backends that hold items of the namespace. Others are skipped, because nodes reject a scan
-/// of a backend that is not configured.
-async fn in_use(api: &ApiState, namespace: NamespaceId, deadline: Deadline) -> BTreeSet<Backend> {
-    let nodes = api.cache.node_stats(Some(namespace), deadline).await;
-    let spaces = nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces);
-    let used = spaces.filter(|space| space.namespace == namespace && space.items > 0).map(|space| space.backend);
-    used.chain([Backend::Memory]).collect()
+/// Finds the matching items in the `named` backend, or else in all that the namespace uses.
+async fn preview(
+    api: &ApiState,
+    (headers, deadline): (&HeaderMap, Deadline),
+    named: Option<Backend>,
+    pattern: Option<&str>,
+    tags: &[&str],
+) -> Result<Covered<Preview>, ApiError> {
+    let mut found = Matches::new(api);
+    let Some(namespace) = api.namespace(headers, deadline, CallKind::Read).await? else { return Ok(found.finish()) };
+    let mut backends = BTreeSet::from([api.backend_now(named)]);
+    if named.is_none() {
+        backends.extend(api.cache.used_backends(namespace).await.backends);
+    }
+    for backend in backends {
+        found.add(api, Filter { namespace, backend, pattern }, tags, api.deadline()).await?;
+    }
+    Ok(found.finish())
 }
 
 /// The matching items found so far.

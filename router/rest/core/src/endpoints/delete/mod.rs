@@ -8,14 +8,14 @@ use ringhold_model::{
     config::Backend,
     wire::{Action, Condition},
 };
-use ringhold_router_core::cache::{Access, Call, Caller, Operations, OtherBackends, Outcome, Reads, Subject};
+use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads};
 
 use super::items::{RESPONSE_BYTES, path_key};
 use crate::{
     context::{item_request::ItemRequest, state::ApiState},
     error::{ApiError, CallKind},
     parse::{self, query::DELETE},
-    respond::{ItemResponse, other_backends},
+    respond::ItemResponse,
 };
 
 /// The part of the path that precedes the key.
@@ -31,57 +31,23 @@ pub(crate) async fn delete(
     request.check_no_body(api, &DELETE).await?;
     let key = path_key(api, caller, request.path, DELETE_PATH)?;
     let backend = parse::query::backend_of(request.query, &DELETE)?.backend;
-    let deletion = Deletion::new(&key, backend, request.parsed.conditions()?);
+    let when = request.parsed.conditions()?;
     let call = Call { caller, namespace: request.parsed.namespace()?, reads: Reads::Fresh, deadline };
-    let (found, others) = deletion.run(api, call).await?;
-    Ok(ItemResponse::json(RESPONSE_BYTES, |out| {
-        response::deleted(out, &key, found);
-        other_backends::add_field(out, &others);
-    }))
+    let found = delete_key(api, call, (&key, backend), when).await?;
+    Ok(ItemResponse::json(RESPONSE_BYTES, |out| response::deleted(out, &key, found)))
 }
 
-/// The deletion of one key from one backend.
-pub(super) struct Deletion<'a> {
-    key: &'a str,
-    backend: Option<Backend>,
-    /// The conditions from the request's headers.
-    when: &'a [Condition],
-    others: OtherBackends,
-}
-
-impl<'a> Deletion<'a> {
-    pub(super) fn new(key: &'a str, backend: Option<Backend>, when: &'a [Condition]) -> Self {
-        Self { key, backend, when, others: OtherBackends::default() }
-    }
-
-    /// Deletes the item. Returns whether it existed and, unless the request names a backend, the others that hold the key.
-    pub(super) async fn run(&self, api: &ApiState, call: Call<'_>) -> Result<(bool, Vec<Backend>), ApiError> {
-        let mut result = None;
-        let mut on_outcome = |_: usize, outcome: Outcome<'_>| {
-            result = Some(match outcome {
-                Outcome::Deleted { found } => Ok((found, self.others.of(self.key))),
-                outcome => Err(api.unapplied(outcome, self.when)),
-            });
-        };
-        api.to_api_error(api.cache.run(call, self, &mut on_outcome).await, CallKind::Write)?;
-        result.unwrap_or_else(|| Err(api.unexpected::<()>(None, CallKind::Write)))
-    }
-}
-
-impl Operations for Deletion<'_> {
-    fn places(&self) -> usize {
-        1
-    }
-
-    fn subject(&self, _: usize) -> Option<Subject<'_>> {
-        Some(Subject::new(self.key, self.backend, Access::Change))
-    }
-
-    fn action(&self, _: usize) -> Option<Action<'_>> {
-        Some(Action::Delete { n: 0, when: self.when.to_vec() })
-    }
-
-    fn other_backends(&self) -> Option<&OtherBackends> {
-        self.backend.is_none().then_some(&self.others)
-    }
+/// Deletes a key, and returns whether it existed. With neither a backend nor a condition, that covers all backends.
+pub(super) async fn delete_key(
+    api: &ApiState,
+    call: Call<'_>,
+    (key, backend): (&str, Option<Backend>),
+    when: &[Condition],
+) -> Result<bool, ApiError> {
+    let delete = One { key, backend, action: Action::Delete { n: 0, when: when.to_vec() } };
+    let convert = |outcome: Outcome<'_>| match outcome {
+        Outcome::Deleted { found } => Ok(found),
+        outcome => Err(api.unapplied(outcome, when)),
+    };
+    api.to_api_error(api.cache.one(call, &delete, convert).await, CallKind::Write)?
 }

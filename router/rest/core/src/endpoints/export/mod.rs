@@ -1,9 +1,11 @@
-//! `GET /api/cache/export`: streams all matching items, page by page in hash order.
+//! `GET /api/cache/export`: streams all matching items, page by page in hash order. Unless it names a backend, it covers all
+//! that the namespace uses.
 //!
 //! Memory use is constant, because the next page is fetched only when the client has read the previous one. The
 //! coverage comes at the end. If a page cannot be fetched, the connection is aborted, so that a partial export never
 //! looks complete. An item whose value cannot be read is skipped, and the end of the export names it.
 
+mod merge;
 pub mod response;
 pub(super) mod schemas;
 
@@ -14,14 +16,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, future::join, stream};
 use http::{
     Method,
     header::{CONTENT_DISPOSITION, CONTENT_TYPE},
 };
 use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, omitted::Omitted, wire::ScanContent};
 use ringhold_router_core::{
-    cache::{Coverage, Failure, Filter, PageRequest, Permission, Reach, Scope},
+    cache::{Coverage, Entry, Failure, Filter, Page, PageRequest, Permission, Reach, Scope, UsedBackends},
     usage,
 };
 use ringhold_rpc::Deadline;
@@ -29,7 +31,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use utoipa::openapi::Content;
 
-use self::response::{Source, Tail};
+use self::{
+    merge::Merge,
+    response::{Source, Tail},
+};
 use super::items::ON_WORKER_BYTES_MAX;
 use crate::{
     context::state::{ApiState, coverage_counts, namespace_name},
@@ -37,10 +42,9 @@ use crate::{
     error::{ApiError, CallKind},
     openapi::{
         example::{COVERAGE, ITEM, KEY, NOW_MS, body},
-        operation::{json_response, other_backends_header, text_content},
+        operation::{json_response, text_content},
         schema,
     },
-    respond::other_backends,
 };
 
 const PAGE_ITEMS: usize = 1_000;
@@ -48,7 +52,7 @@ const PAGE_ITEMS: usize = 1_000;
 const SILENCE_MAX: Duration = Duration::from_millis(250);
 
 pub(super) fn definitions() -> [Endpoint; 1] {
-    let about = "Streams the items of one backend. The export ends with its item count and coverage. If the stream breaks off, that \
+    let about = "Streams the items of a namespace. The export ends with its item count and coverage. If the stream breaks off, that \
         ending is missing, and an export in the JSON format is then not valid JSON. Items whose values cannot be \
         read are skipped; the ending then has `omitted`, and `complete` is false.";
     let items = json_response("The exported items.", "ExportResponse", document()).content(
@@ -69,8 +73,8 @@ pub(super) fn definitions() -> [Endpoint; 1] {
         "`json` returns one JSON object, and `ndjson` one item per line.",
     )
     .pattern_param("Include only the keys that match this glob.")
-    .backend_param()
-    .responds_with(items.header("X-Cache-Other-Backends", other_backends_header()), &[422, 500, 503, 504]);
+    .backend_filter_param()
+    .responds_with(items, &[422, 500, 503, 504]);
     [endpoint]
 }
 
@@ -115,7 +119,11 @@ struct Export {
     namespace_name: String,
     /// The namespace, or `None` if it does not exist yet.
     namespace: Option<NamespaceId>,
-    backend: Backend,
+    /// Whether the request names no backend.
+    covers_all: bool,
+    /// The primaries' answer to which backends are in use, until it is confirmed at the end.
+    used: Option<UsedBackends>,
+    scans: Merge,
     pattern: Option<String>,
     started_ms: u64,
     items: u64,
@@ -126,7 +134,7 @@ struct Export {
 
 enum Stage {
     Head,
-    From(u64),
+    Items,
     Tail,
     Done,
 }
@@ -138,23 +146,23 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         format,
         namespace_name: namespace_name(headers)?.to_owned(),
         namespace: api.namespace(headers, input.deadline, CallKind::Read).await?,
-        backend: api.backend_now(backend),
-        pattern: pattern.clone(),
+        covers_all: backend.is_none(),
+        used: None,
+        scans: Merge::default(),
+        pattern,
         started_ms: api.shared.view.agreed_ms(),
         items: 0,
         omitted: None,
         coverage: Coverage::default(),
         stage: Stage::Head,
     };
+    export.scans.include([api.backend_now(backend)]);
     let (content_type, file) = match format {
         Format::Json => ("application/json", "attachment; filename=\"cache-export.json\""),
         Format::Ndjson => ("application/x-ndjson", "attachment; filename=\"cache-export.ndjson\""),
     };
     // Fetch the first page before sending the headers, so that an unreachable cluster results in an error status.
-    let filter =
-        export.namespace.map(|namespace| Filter { namespace, backend: export.backend, pattern: pattern.as_deref() });
-    let first = async { api.to_api_error(export.next().await, CallKind::Read) };
-    let (first, others) = api.with_other_backends(filter.filter(|_| backend.is_none()), first).await?;
+    let first = api.to_api_error(export.next().await, CallKind::Read)?;
     let rest = stream::unfold(export, async |mut export| match export.next().await {
         Ok(chunk) => Some((Ok(chunk?), export)),
         Err(failure) => {
@@ -163,10 +171,7 @@ async fn export(api: Arc<ApiState>, input: Input<Nothing, ExportParams>) -> Resu
         }
     });
     let whole = stream::iter(first.map(Ok::<Bytes, io::Error>)).chain(rest);
-    let mut response =
-        ([(CONTENT_TYPE, content_type), (CONTENT_DISPOSITION, file)], Body::from_stream(whole)).into_response();
-    other_backends::put_header(response.headers_mut(), &others);
-    Ok(response)
+    Ok(([(CONTENT_TYPE, content_type), (CONTENT_DISPOSITION, file)], Body::from_stream(whole)).into_response())
 }
 
 /// Logs the failure, and returns the body error that makes hyper abort the connection.
@@ -183,12 +188,12 @@ impl Export {
             if matches!(self.format, Format::Json) {
                 response::json_head(&mut out, &self.namespace_name, self.started_ms);
             }
-            self.stage = Stage::From(0);
+            self.stage = Stage::Items;
         }
         let (head, silence_ends) = (out.len(), Deadline::after(SILENCE_MAX));
         while out.len() == head || matches!(self.stage, Stage::Tail) {
             match self.stage {
-                Stage::Head | Stage::From(_) => self.page(&mut out).await?,
+                Stage::Head | Stage::Items => self.advance(&mut out).await?,
                 Stage::Tail => self.tail(&mut out),
                 Stage::Done => break,
             }
@@ -202,14 +207,44 @@ impl Export {
         Ok((!out.is_empty()).then_some(out.into()))
     }
 
-    async fn page(&mut self, out: &mut Vec<u8>) -> Result<(), Failure> {
-        let Stage::From(from_hash) = self.stage else { return Ok(()) };
-        let Some(namespace) = self.namespace else {
+    /// Fetches one page, and appends the items that are then due.
+    async fn advance(&mut self, out: &mut Vec<u8>) -> Result<(), Failure> {
+        let Some((namespace, next)) = self.namespace.zip(self.scans.next_page()) else {
             self.coverage = self.api.full_coverage();
             self.stage = Stage::Tail;
             return Ok(());
         };
-        let filter = Filter { namespace, backend: self.backend, pattern: self.pattern.as_deref() };
+        let (source, page) = if std::mem::take(&mut self.covers_all) {
+            let (page, used) = join(self.page(namespace, next), self.api.cache.used_backends(namespace)).await;
+            self.scans.include(used.backends.iter().copied());
+            self.used = Some(used);
+            page?
+        } else {
+            self.page(namespace, next).await?
+        };
+        self.coverage.join(&page.coverage);
+        self.scans.add(source, page);
+        let entries = self.scans.take();
+        self.render(entries, out).await;
+        if self.scans.next_page().is_none()
+            && let Some(used) = self.used.take()
+        {
+            let used = self.api.cache.confirm_used_backends(used).await;
+            self.coverage.missing.extend(used.missing);
+            self.scans.include(used.backends);
+        }
+        if self.scans.next_page().is_none() {
+            self.stage = Stage::Tail;
+        }
+        Ok(())
+    }
+
+    async fn page(
+        &self,
+        namespace: NamespaceId,
+        (backend, from_hash): (Backend, u64),
+    ) -> Result<(Source, Page), Failure> {
+        let filter = Filter { namespace, backend, pattern: self.pattern.as_deref() };
         let content = match self.api.shared.view.load().state.level {
             level if level >= FeatureLevel::SCAN_NOTES => ScanContent::Readable,
             level if level >= FeatureLevel::EXPORT_SCANS => ScanContent::Exported,
@@ -220,32 +255,36 @@ impl Export {
         // so a later one would extend the items' lifetime whenever a node responds slowly.
         let now_ms = self.api.shared.view.agreed_ms();
         let page = self.api.cache.page(request, self.api.deadline()).await?;
-        let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;
-        let source = Source { backend: self.backend, strategy: configured, now_ms };
-        let (format, mut entries, before) = (self.format, page.entries, self.items);
-        entries.retain(|entry| {
+        let strategy = self.api.shared.view.load().state.config_of(namespace, backend).0.strategy;
+        Ok((Source { backend, strategy, now_ms }, page))
+    }
+
+    async fn render(&mut self, mut entries: Vec<(Entry, Source)>, out: &mut Vec<u8>) {
+        let (format, before) = (self.format, self.items);
+        entries.retain(|(entry, _)| {
             let Some(why) = entry.unreadable() else { return true };
             self.omitted.get_or_insert_default().add(entry.key(), why);
             false
         });
         self.items += entries.len() as u64;
-        let is_large = entries.iter().any(|entry| entry.item.value.len() > ON_WORKER_BYTES_MAX);
+        let is_large = entries.iter().any(|(entry, _)| entry.item.value.len() > ON_WORKER_BYTES_MAX);
         let mut text = std::mem::take(out);
         let render = move || {
-            for (entry, number) in entries.iter().zip(before..) {
-                let item = entry.item.borrow();
+            let mut previous = None;
+            for ((entry, source), number) in entries.iter().zip(before..) {
+                let (key, item) = (entry.key(), entry.item.borrow());
                 match format {
-                    Format::Json => response::json_entry(&mut text, number == 0, entry.key(), &item, source),
-                    Format::Ndjson => response::ndjson_entry(&mut text, entry.key(), &item, source),
+                    Format::Json if previous.replace(key) == Some(key) => {
+                        response::json_namesake(&mut text, key, &item, *source);
+                    }
+                    Format::Json => response::json_entry(&mut text, number == 0, key, &item, *source),
+                    Format::Ndjson => response::ndjson_entry(&mut text, key, &item, *source),
                 }
                 response::add_stale_ttl(&mut text, entry.stale_ms);
             }
             text
         };
         *out = if is_large { usage::off_worker(render).await } else { render() };
-        self.coverage.join(&page.coverage);
-        self.stage = page.next_hash.map_or(Stage::Tail, Stage::From);
-        Ok(())
     }
 
     fn tail(&mut self, out: &mut Vec<u8>) {

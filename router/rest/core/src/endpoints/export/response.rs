@@ -19,6 +19,9 @@ use crate::{
     respond::splice::{number, raw, seconds, string, timestamp},
 };
 
+/// Separates the key from the backend in the name of a member of `data`. No key contains it.
+pub(in crate::endpoints) const BACKEND_SEPARATOR: char = '\t';
+
 /// The summary at the end of an export.
 #[derive(Clone, Copy, Debug)]
 pub struct Tail {
@@ -51,6 +54,14 @@ pub struct Source {
 /// Writes one item of an export in the JSON format.
 pub fn json_entry(out: &mut Vec<u8>, is_first: bool, key: &str, item: &ItemRef<'_>, source: Source) {
     string(out, if is_first { "\n" } else { ",\n" }, key);
+    out.push(b':');
+    entry(out, key, item, source);
+}
+
+/// Like [`json_entry`], for an item whose key another backend's item has taken as its name. A JSON parser would keep only
+/// one of two members with the same name.
+pub(super) fn json_namesake(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
+    string(out, ",\n", &format!("{key}{BACKEND_SEPARATOR}{}", source.backend));
     out.push(b':');
     entry(out, key, item, source);
 }

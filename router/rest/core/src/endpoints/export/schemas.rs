@@ -18,7 +18,13 @@ fn export() -> ObjectBuilder {
             required("format", word("", ["json"])),
             required("namespace", text("")),
             required("exported_at", time("When the export began.")),
-            required("data", map("The items, by key.", named("CacheItem"))),
+            required(
+                "data",
+                map(
+                    "The items, by key. If several backends have a key, the further names end in a tab and the backend.",
+                    named("CacheItem"),
+                ),
+            ),
             required("total_items", count("")),
             optional("omitted", omitted()),
         ],

@@ -19,6 +19,7 @@ use super::ignored::IgnoredFields;
 use crate::{
     endpoints::{
         batch::request as batch,
+        export::response::BACKEND_SEPARATOR,
         set::{
             request as set,
             request::{ItemFault, SetRequest},
@@ -208,6 +209,11 @@ fn too_large(limits: &Limits) -> ApiError {
     ApiError::TooLarge(format!("The item is too long; a value may have {max} bytes (CACHE_MAX_VALUE_SIZE)"))
 }
 
+/// Returns the key in the name of a member of an export's `data`.
+fn without_backend(name: &str) -> &str {
+    name.split_once(BACKEND_SEPARATOR).map_or(name, |(key, _)| key)
+}
+
 fn build<'a>(
     fields: Fields<'a, NAMES_LENGTH>,
     name: Option<&'a str>,
@@ -219,7 +225,7 @@ fn build<'a>(
     let [own_key, _, _, ttl_s, .., strategy_from, exported_at, _, is_raw, structure, ttl_ms, field_ttls_ms, _, _] = raw;
     let key = own_key.or(name).and_then(set::key_text);
     if let (Some(own), Some(name)) = (own_key, name)
-        && set::key_text(own) != set::key_text(name)
+        && set::key_text(own).as_deref() != set::key_text(name).as_deref().map(without_backend)
     {
         faults
             .push(location.fault("value_error", &["key"], "The item names another key than `data` does").with_raw(own));

@@ -34,7 +34,7 @@ use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads, wall_ms};
 
 use self::operation::{Fetch, RawOperation};
 use super::{
-    delete::Deletion,
+    delete::delete_key,
     get::{status_of, unmet},
 };
 use crate::{
@@ -46,7 +46,7 @@ use crate::{
     },
     error::{ApiError, CallKind, Location, StructureError},
     parse::{self, query::DELETE, raw_path},
-    respond::{self, CACHE_STATUS, CacheStatus, HeaderSink, other_backends},
+    respond::{self, CACHE_STATUS, CacheStatus, HeaderSink},
 };
 
 const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
@@ -224,8 +224,6 @@ async fn delete(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, 
     let target = Target::of(&api, &head)?;
     DELETE.check_no_body(api.unwanted_body(&mut body).await?.as_deref())?;
     let (backend, when) = (parse::query::backend_of(head.uri.query(), &DELETE)?.backend, target.parsed.conditions()?);
-    let (_, others) = Deletion::new(&target.key, backend, when).run(&api, target.call(&api)?).await?;
-    let mut response = StatusCode::NO_CONTENT.into_response();
-    other_backends::put_header(response.headers_mut(), &others);
-    Ok(response)
+    delete_key(&api, target.call(&api)?, (&target.key, backend), when).await?;
+    Ok(StatusCode::NO_CONTENT.into_response())
 }

@@ -14,9 +14,12 @@ use utoipa::openapi::{
 use super::{delete, media_type::OCTET_STREAM, read, store};
 use crate::{
     definition::{Endpoint, EndpointBuilder, Raw},
-    endpoints::items::{GUARDED, STORED},
+    endpoints::{
+        delete::route::DELETING,
+        items::{GUARDED, STORED},
+    },
     openapi::{
-        operation::{age, cache_status, etag, other_backends_header, plain},
+        operation::{age, cache_status, etag, plain},
         schema,
     },
     parse::{Limits, raw_path::ROUTE},
@@ -41,7 +44,7 @@ pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 4] {
     );
     let put = Builder::unparsed(Method::PUT, ROUTE, WRITE, store).about("putRaw", "raw", "Store bytes", STORING);
     let delete =
-        Builder::unparsed(Method::DELETE, ROUTE, WRITE, delete).about("deleteRaw", "raw", "Delete an item", "");
+        Builder::unparsed(Method::DELETE, ROUTE, WRITE, delete).about("deleteRaw", "raw", "Delete an item", DELETING);
     let value = plain("The value.").content(OCTET_STREAM, bytes()).content("*/*", bytes());
     [
         reading(addressed(get, limits), value),
@@ -49,7 +52,7 @@ pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 4] {
         reading(addressed(head, limits), plain("The item exists.")),
         addressed(delete, limits).responds_with_status(
             "204",
-            plain("The item was deleted, or did not exist.").header("X-Cache-Other-Backends", other_backends_header()),
+            plain("The item was deleted, or did not exist."),
             GUARDED,
         ),
     ]

@@ -55,6 +55,7 @@ pub(super) enum Operation<'a> {
 pub(super) struct Target<'a> {
     key: Cow<'a, str>,
     when: Vec<Condition>,
+    names_backend: bool,
 }
 
 impl Operation<'_> {
@@ -82,6 +83,11 @@ impl Operation<'_> {
 
     pub(super) const fn is_write(&self) -> bool {
         !matches!(self, Self::Get(_))
+    }
+
+    /// Returns whether this is an unconditional delete that names no backend.
+    pub(super) const fn removes_everywhere(&self) -> bool {
+        matches!(self, Self::Delete(target) if target.when.is_empty() && !target.names_backend)
     }
 
     /// Returns the step to send to the key's primary. A read's conditions are left out, because the router checks them.
@@ -187,7 +193,8 @@ impl<'a> OperationFields<'a, '_> {
         let backend = collect_error(optional_enum(backend, &["backend"], self.location, scalar::backend), &mut faults);
         let target = self.target([key, if_absent, if_version], &mut faults);
         let target = target.filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))?;
-        self.check_backend(backend.flatten()).map(|()| target)
+        let backend = backend.flatten();
+        self.check_backend(backend).map(|()| Target { names_backend: backend.is_some(), ..target })
     }
 
     fn set(&self, keep_ttl: Option<&str>) -> Result<SetRequest<'a>, ApiError> {
@@ -218,7 +225,7 @@ impl<'a> OperationFields<'a, '_> {
         let key = key.ok_or_else(|| location.fault("missing", &["key"], "Field required").with_raw(self.raw));
         let key = collect_error(key.and_then(|raw| key::body_key(raw, location, &["key"], self.limits)), faults);
         let when = condition::in_body(if_absent, if_version, location, faults);
-        Some(Target { key: key?, when })
+        Some(Target { key: key?, when, names_backend: false })
     }
 
     fn check_backend(&self, backend: Option<Backend>) -> Result<(), ApiError> {

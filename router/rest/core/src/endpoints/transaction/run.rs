@@ -60,6 +60,7 @@ impl Attempt for StageAndCommit<'_> {
             self.api.cache.confirm(self.caller).map_err(Abort::Failed)?;
             let versions = transaction.commit_holds().await?;
             self.plan.complete(outcomes, &versions, |key| copies(self.api, self.namespace, key));
+            self.plan.remove_from_other_backends(transaction, outcomes).await?;
         }
         Ok(staged)
     }
@@ -106,6 +107,21 @@ impl<'a> Plan<'a> {
             return Ok(Err(error.in_operation(index)));
         }
         Ok(Ok(outcomes))
+    }
+
+    /// Lets the committed deletes reach the other backends. A key that is found there counts for the first of its deletes.
+    async fn remove_from_other_backends(
+        &self,
+        transaction: &mut Transaction<'_>,
+        outcomes: &mut [OwnedOutcome],
+    ) -> Result<(), Abort> {
+        let deletes = (0..self.keys.len()).rev().filter(|index| self.operations[*index].removes_everywhere());
+        let first_deletes: HashMap<KeyIndex, usize> = deletes.map(|index| (self.keys[index], index)).collect();
+        first_deletes.keys().for_each(|key| transaction.note_removal(*key));
+        for key in transaction.remove_from_other_backends().await? {
+            outcomes[first_deletes[&key]] = OwnedOutcome::Deleted { found: true };
+        }
+        Ok(())
     }
 
     /// Fills in the versions and replica counts, which staged writes do not have. A value that a later operation has

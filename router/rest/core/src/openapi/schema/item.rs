@@ -5,11 +5,9 @@ use ringhold_model::{
     key::TAG_BYTES_MAX,
 };
 use serde_json::json;
-use utoipa::openapi::schema::{ArrayBuilder, KnownFormat, ObjectBuilder, SchemaFormat, Type};
+use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use super::{
-    Field, boolean, count, list, map, named, object, optional, or_null, required, text, time, word, words_and_null,
-};
+use super::{Field, boolean, count, map, named, object, optional, or_null, required, text, time, word, words_and_null};
 use crate::parse::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
 /// Matches `*` or a comma-separated list of entity tags.
@@ -155,13 +153,6 @@ pub fn structure() -> ObjectBuilder {
         JSON. Present only in exports, key listings and the responses to reads.",
     )
     .enum_values(Some(["hash", "list", "set", "sorted_set"]))
-}
-
-/// Returns the schema of the field `other_backends`.
-pub(crate) fn other_backends() -> ArrayBuilder {
-    let about = "The other backends with matching items, which were not deleted. Present only if there are any, and the \
-        request names no `backend`.";
-    list(about, super::backend())
 }
 
 /// Returns the schema of an item's version.

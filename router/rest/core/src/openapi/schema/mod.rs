@@ -19,7 +19,7 @@ pub use item::{
     access_key_id, backend_word, cursor, entity_tags, key, namespace, node_id, pattern, removable_namespace, rows,
     strategies, tag,
 };
-pub(crate) use item::{backend_choice, consistency, limit, offset, other_backends};
+pub(crate) use item::{backend_choice, consistency, limit, offset};
 
 /// A schema or a reference to one.
 pub type AnySchema = RefOr<Schema>;
