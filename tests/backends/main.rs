@@ -11,6 +11,7 @@ mod behind;
 mod changes;
 mod cluster;
 mod conformance;
+mod evictions;
 mod files;
 mod first_use;
 mod hostile;
