@@ -131,10 +131,11 @@ def items_are_found_and_only_those_are_deleted(page: Page, api: Api) -> None:
         api.post("cache/set", {"key": "labelled", "value": 1, "metadata": {"tags": ["gone"]}, "backend": backend})
     api.open(page, "keys?by=tag&text=gone")
     page.click("Delete all 1 …")
-    page.fill("dialog input", "1")
+    page.wait_text("all backends", "dialog")
+    page.fill("dialog input", "2")
     page.click("Delete", "dialog")
-    page.wait_text("1 item deleted", "#said")
-    assert not api.item("labelled") and api.item("labelled", "file"), "other backends keep theirs"
+    page.wait_text("2 items deleted", "#said")
+    assert not api.item("labelled") and not api.item("labelled", "file")
 
 
 def bound_keys_open_and_change_their_items(page: Page, api: Api) -> None:

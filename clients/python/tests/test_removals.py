@@ -1,4 +1,4 @@
-"""Removals that exceed a limit of the routers, or leave items in another backend."""
+"""Removals that exceed a limit of the routers, or reach several backends."""
 
 from collections.abc import Iterator
 
@@ -53,10 +53,9 @@ def test_a_removal_that_fails_halfway_may_have_been_applied(connect: Connect, re
     assert raised.value.outcome == "unknown"
 
 
-def test_a_removal_warns_once_of_items_in_another_backend(cache: Client, namespace: str, caplog: pytest.LogCaptureFixture) -> None:
-    assert (cache.delete("k"), cache.delete_many(["k"]), cache.clear(), caplog.messages) == (False, 0, 0, [])
-    api("POST", "cache/set", {"key": "k", "value": 1, "backend": "file"}, namespace)
-    for _ in range(2):
-        assert (cache.delete("k"), cache.delete_many(["k"]), cache.clear()) == (False, 0, 0)
-    assert [message.split()[0] for message in caplog.messages if "items in: file" in message] == ["delete", "delete_many", "clear"]
-    assert cache.invalidate(pattern="k") == 1
+def test_removals_and_exports_cover_all_backends(cache: Client, namespace: str) -> None:
+    for key in "abc":
+        api("POST", "cache/set", {"key": key, "value": 1, "backend": "file"}, namespace)
+    assert {(item.key, item.backend) for item in cache.export()} == {(key, "file") for key in "abc"}
+    assert (cache.delete("a"), cache.delete_many(["b"]), cache.clear()) == (True, 1, 1)
+    assert list(cache.keys(backend="file")) == []

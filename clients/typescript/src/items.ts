@@ -52,8 +52,7 @@ export type OperationResult<O> = O extends Operation
   ? { get: Item | undefined; set: string; delete: boolean; incr: number }[O['op']]
   : never;
 
-type Removal = { other_backends?: string[] };
-type Result = GetResponse & Removal & { version: string; value: number };
+type Result = GetResponse & { version: string; value: number };
 type Results = { results: { result: Result; error?: ErrorBody }[]; evicted_count?: number };
 type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
 
@@ -101,7 +100,6 @@ export class Items {
       params: { backend },
     });
     const result = await this.writing([name], request, backend);
-    this.#warnOfOtherBackends('delete', [result]);
     return result.found;
   }
 
@@ -137,7 +135,6 @@ export class Items {
   async deleteMany(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<number> {
     const names = keys.map(encodeKey);
     const results = await this.writing(names, this.sendBatch('delete-batch', keys, names, { backend }), backend);
-    this.#warnOfOtherBackends('deleteMany', results);
     return results.filter(({ found }) => found).length;
   }
 
@@ -175,7 +172,7 @@ export class Items {
     return (await inParts(possible, send, TAGS_MAX)).reduce((sum, count) => sum + count);
   }
 
-  /** Deletes the namespace's items in one backend, or those that match the glob, and returns about how many there were. */
+  /** Deletes the namespace's items, or those that match the glob, and returns about how many there were. */
   async clear({ pattern, backend }: KeySelection = {}): Promise<number> {
     return this.#deleteAll('clear', undefined, { pattern, backend });
   }
@@ -240,21 +237,13 @@ export class Items {
 
   async #deleteAll(path: string, body: unknown, params?: RequestOptions['params']): Promise<number> {
     const headers = { Accept: `application/json, ${PROGRESS}` };
-    const request = this.transport.call<Removal & { deleted_count: number }>('POST', path, body, {
+    const request = this.transport.call<{ deleted_count: number }>('POST', path, body, {
       params,
       headers,
       repeatable: true,
     });
     const result = await request.finally(() => this.local?.clear());
-    this.#warnOfOtherBackends(path, [result]);
     return result.deleted_count;
-  }
-
-  #warnOfOtherBackends(method: string, results: readonly Removal[]): void {
-    const backends = [...new Set(results.flatMap((result) => result.other_backends ?? []))].sort().join(', ');
-    if (!backends) return;
-    const message = `${method} covers only the default backend, and has left items in: ${backends}. invalidate covers all backends.`;
-    this.transport.warn(message, message);
   }
 
   /** Returns the result of each key. Keys that fail alone are retried under the same rules as requests. */

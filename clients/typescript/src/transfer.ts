@@ -112,13 +112,10 @@ export class Transfer extends Management {
     return { stored: last.successful_count, skipped: last.skipped_count, evicted: last.evicted_count };
   }
 
-  /** Yields the items of one backend that match the glob. If some are missing, it throws an `UnavailableError` after the others. */
+  /** Yields the items that match the glob. If some are missing, it throws an `UnavailableError` after the others. */
   async *export<T = unknown>(selection: KeySelection = {}): AsyncGenerator<ExportedItem<T>, void, undefined> {
     const params = { format: 'ndjson', ...selection };
     const reply = await this.transport.send('GET', 'export', { params, isStream: true });
-    const others = reply.headers.get('X-Cache-Other-Backends');
-    const message = `export covers only the default backend, and leaves out the items in: ${others}.`;
-    if (others) this.transport.warn(message, message);
     for await (const record of lines<EncodedItem & Record<string, unknown>>(reply, this.transport.options.timeout)) {
       if (record.success) continue;
       const { version, ttl, backend, strategy } = record;

@@ -1,4 +1,4 @@
-/** Removals that exceed a limit of the routers, or leave items in another backend. */
+/** Removals that exceed a limit of the routers, or reach several backends. */
 
 import { deepEqual, equal, rejects } from 'node:assert/strict';
 import { clusterTest } from './harness.js';
@@ -50,18 +50,12 @@ clusterTest('a removal that fails halfway may have been applied', async (fixture
   await rejects(cache.invalidate({ tags: numbers(200) }), { status: 429, outcome: 'unknown' });
 });
 
-clusterTest('a removal warns once of items in another backend', async (fixture) => {
-  const { cache, errors } = fixture;
-  const remove = async () =>
-    deepEqual([await cache.delete('k'), await cache.deleteMany(['k']), await cache.clear()], [false, 0, 0]);
-  await remove();
-  equal(errors.length, 0);
-  await fixture.api('POST', 'cache/set', { key: 'k', value: 1, backend: 'file' });
-  await remove();
-  await remove();
-  deepEqual(
-    errors.map((error) => /^Warning: (\w+) .*items in: file/.exec(`${error}`)?.[1]),
-    ['delete', 'deleteMany', 'clear'],
-  );
-  equal(await cache.invalidate({ pattern: 'k' }), 1);
+clusterTest('removals and exports cover all backends', async (fixture) => {
+  const { cache } = fixture;
+  for (const key of 'abc') await fixture.api('POST', 'cache/set', { key, value: 1, backend: 'file' });
+  const exported = [];
+  for await (const { key, backend } of cache.export()) exported.push(`${key} ${backend}`);
+  deepEqual(exported.sort(), ['a file', 'b file', 'c file']);
+  deepEqual([await cache.delete('a'), await cache.deleteMany(['b']), await cache.clear()], [true, 1, 1]);
+  equal(await cache.invalidate({ pattern: '*' }), 0);
 });

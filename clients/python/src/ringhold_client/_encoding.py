@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote_to_bytes
 Key: TypeAlias = str | bytes
 """A key, field or member. It comes back as `str` if it is valid UTF-8, and as `bytes` otherwise."""
 Backend: TypeAlias = Literal["memory", "redis", "memcached", "database", "file"]
-"""Where an item is stored. Each backend has its own items, and a call that names none uses the cluster's default backend."""
+"""Where an item is stored. A call that names none uses the default backend, but unconditional removals and exports cover all."""
 Strategy: TypeAlias = Literal["lru", "lfu", "fifo", "ttl", "s3fifo", "w_tinylfu", "sieve", "gdsf", "auto", "write_through", "write_behind"]
 """An item's eviction policy, or how it is written to its backend."""
 Metadata: TypeAlias = Mapping[str, Any]

@@ -97,7 +97,6 @@ class Items:
         headers = {} if if_version is None else {"If-Match": f'"{if_version}"'}
         with self._writing([name], backend):
             response = await self._transport.call("DELETE", key_path("delete", name), params=given(backend=backend), headers=headers)
-        self._warn_of_other_backends("delete", [response])
         return bool(response["found"])
 
     async def touch(self, key: Key, ttl: int, *, backend: Backend | None = None) -> bool:
@@ -159,7 +158,6 @@ class Items:
         entries = {key: encode_key(key) for key in _key_list(keys)}
         with self._writing(entries.values(), backend):
             results = (await self._batch("delete-batch", entries, given(backend=backend))).values()
-        self._warn_of_other_backends("delete_many", results)
         return sum(result["found"] for result in results)
 
     async def transact(self, transaction: Transaction) -> list[Any]:
@@ -189,7 +187,7 @@ class Items:
         return sum(await in_parts(possible, send, TAGS_MAX))
 
     async def clear(self, *, pattern: str | None = None, backend: Backend | None = None) -> int:
-        """Deletes the namespace's items in one backend, or those that match the glob, and returns about how many there were."""
+        """Deletes the namespace's items, or those that match the glob, and returns about how many there were."""
         return await self._delete_all("clear", None, **given(pattern=pattern, backend=backend))
 
     async def keys(
@@ -283,16 +281,10 @@ class Items:
         headers = {"Accept": f"application/json, {PROGRESS}"}
         try:
             response = await self._transport.call("POST", path, body, params=params, headers=headers, repeatable=True)
-            self._warn_of_other_backends(path, [response])
             return int(response["deleted_count"])
         finally:
             if self._local:
                 self._local.clear()
-
-    def _warn_of_other_backends(self, method: str, results: Iterable[Mapping[str, Any]]) -> None:
-        if backends := ", ".join(sorted({name for result in results for name in result.get("other_backends") or ()})):
-            message = f"{method} covers only the default backend, and has left items in: {backends}. invalidate covers all backends"
-            self._transport.warn((method, backends), message)
 
     async def _batch(
         self, path: str, entries: Mapping[K, object], params: Mapping[str, object], on_response: Callable[[Any], None] = lambda _: None

@@ -82,10 +82,8 @@ class Transfer(Items):
         return WarmResult(stored=summary["successful_count"], skipped=summary["skipped_count"], evicted=summary.get("evicted_count"))
 
     async def export(self, pattern: str | None = None, *, backend: Backend | None = None) -> AsyncGenerator[ExportedItem, None]:
-        """Yields the items of one backend that match the glob. If some are missing, it raises `UnavailableError` after the others."""
+        """Yields the items that match the glob. If some are missing, it raises `UnavailableError` after the others."""
         response = await self._transport.send("GET", "export", params=given(format="ndjson", pattern=pattern, backend=backend), stream=True)
-        if others := response.headers.get("X-Cache-Other-Backends", ""):
-            self._transport.warn(("export", others), f"export covers only the default backend, and leaves out the items in: {others}")
         async with aclosing(_lines(response)) as lines:
             async for line in lines:
                 if "success" not in line:

@@ -14,7 +14,7 @@ export async function removeFound(search, after) {
   const { pattern, tag } = wanted(search);
   // Without either all items would go.
   if (!pattern && !tag) throw new Error('Search for something first');
-  const backend = session.backend || (await call('GET', 'cache/config')).default_backend;
+  const backend = session.backend || undefined;
   const remove = (/** @type {string} */ preview) =>
     tag
       ? call('POST', `cache/invalidate${preview}`, { body: JSON.stringify({ tags: [tag], backend }) })
@@ -29,7 +29,7 @@ export async function removeFound(search, after) {
         {},
         tag ? 'This deletes all items with the tag ' : 'This deletes all items whose keys match ',
         foreign(tag || pattern || ''),
-        ` in the namespace ${session.namespace} and the backend ${backend}:`,
+        ` in the namespace ${session.namespace} and ${backend ? `the backend ${backend}` : 'all backends'}:`,
       ),
       h(
         'ul',
