@@ -140,9 +140,13 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
 }
 
 /// Waits for restarted nodes, because the router fails the writes to a primary that takes long to get its lease back.
+/// After an upgrade, their settings take effect only when the feature level has risen, so it waits for that too.
 fn wait_until_ready(nodes: &[Handle], cancel: &CancellationToken) {
     let start = Instant::now();
-    while !nodes.iter().all(Handle::is_ready) && !cancel.is_cancelled() && start.elapsed() < READY_WAIT_MAX {
+    let is_ready = |node: &Handle| {
+        node.is_ready() && node.node_id().is_some_and(|id| node.own_state().environment.starts.contains_key(&id))
+    };
+    while !nodes.iter().all(is_ready) && !cancel.is_cancelled() && start.elapsed() < READY_WAIT_MAX {
         thread::sleep(READY_CHECK_INTERVAL);
     }
 }

@@ -199,6 +199,8 @@ async fn load(api: &Retrying, file: &Path, cancel: &CancellationToken) -> Result
         allows_eviction: true,
         skips_missing_backends: true,
         skips_api_keys: false,
+        // The Raft log has the configuration of the last run too, and the settings of this start may have changed it.
+        keeps_own_configuration: true,
     };
     let prepared = cancel.run_until_cancelled(Restore::prepare(api, file, rules)).await;
     let Some(prepared) = prepared else { return Ok(Loaded::Cancelled) };

@@ -103,6 +103,7 @@ pub(super) async fn restore(
         allows_eviction: allow_eviction,
         skips_missing_backends: skip_missing_backends,
         skips_api_keys: skip_api_keys,
+        keeps_own_configuration: false,
     };
     let prepared = Restore::prepare(&api, &file, rules).await;
     let mut restore = prepared.map_err(|failure| failure.about("nothing was changed"))?;

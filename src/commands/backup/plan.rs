@@ -53,7 +53,9 @@ pub(super) fn plan(backup: &Contents, target: &Target, rules: Rules) -> Result<P
             planner.namespace(name, quota, Reservation::default())?;
         }
     }
-    planner.configs()?;
+    if !rules.keeps_own_configuration || backup.state.cluster != target.state.cluster {
+        planner.configs()?;
+    }
     for (name, quota, reservation) in namespaces(&backup.state) {
         // Set quotas only after the items are loaded. A namespace in the backup may exceed its quota, if the quota was
         // lowered after the items were written.

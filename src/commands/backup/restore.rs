@@ -35,6 +35,8 @@ pub(crate) struct Rules {
     /// restore.
     pub(crate) skips_missing_backends: bool,
     pub(crate) skips_api_keys: bool,
+    /// Whether the cluster that wrote the backup keeps its present cache configuration.
+    pub(crate) keeps_own_configuration: bool,
 }
 
 /// A restore that has passed all checks.
