@@ -11,10 +11,20 @@ use crate::{
 };
 
 pub(super) async fn clear(arguments: &ClearArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/cache/clear")
-        .query("pattern", arguments.pattern.as_deref())
-        .query("backend", arguments.target.backend.as_deref());
-    show(&walk::call(client, client.request(Method::POST, &path)).await?, client)
+    let clear = async |backend: Option<&str>| {
+        let path =
+            Path::new("/api/cache/clear").query("pattern", arguments.pattern.as_deref()).query("backend", backend);
+        walk::call(client, client.request(Method::POST, &path)).await
+    };
+    let response = clear(arguments.target.backend.as_deref()).await?;
+    show(&response, client)?;
+    // During an upgrade, a router of release 0.6.0 clears only the default backend, and names the others that have matches.
+    let others =
+        response.fields().get("other_backends").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
+    for backend in others.unwrap_or_default() {
+        show(&clear(Some(&backend)).await?, client)?;
+    }
+    Ok(())
 }
 
 pub(super) async fn invalidate(arguments: &InvalidateArgs, client: &Client) -> Result<(), Failure> {
