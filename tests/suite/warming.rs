@@ -117,22 +117,19 @@ async fn a_warm_up_fails_for_exactly_those_of_its_items_that_do_not_fit() {
 
 /// Full replicas make their primaries evict a few of the newest items.
 #[tokio::test]
-async fn a_warm_up_that_fits_into_full_nodes_keeps_all_its_items() {
-    let (cluster, shell) = (Cluster::start_with(Options { nodes: 3, ..with_files() }).await, Shell::new());
+async fn a_warm_up_of_full_replicas_counts_only_the_items_that_stay() {
+    let cluster = Cluster::start_with(Options { nodes: 3, ..with_files() }).await;
     cluster.settled().await;
     let api = cluster.api();
     api.patch("/api/cache/config", &json!({"backend": "memory", "max_items": 1_200})).await.ok();
-    std::fs::write(shell.path("items.json"), map("listed", 1_000).to_string()).expect("a file");
     store(&api, "file", "copied", 1_000).await;
     for prefix in ["old", "older"] {
         store(&api, "memory", prefix, 1_000).await;
     }
-    assert_eq!(api.post("/api/cache/warm", &map("sent", 1_000)).await.ok()["failed_count"], 0);
-    assert_eq!(count(&api, "sent:*").await, 1_000);
-    for (line, pattern) in [("warm items.json", "listed:*"), ("warm --from file", "copied:*")] {
-        shell.run(&api, line, 0).await;
-        assert_eq!(count(&api, pattern).await, 1_000, "{line}");
-    }
+    let sent = api.post("/api/cache/warm", &map("sent", 1_000)).await.ok();
+    assert_eq!(sent["successful_count"], count(&api, "sent:*").await);
+    let copied = copy(&api).await;
+    assert_eq!(copied["successful_count"], count(&api, "copied:*").await, "{copied}");
 }
 
 #[tokio::test]

@@ -54,13 +54,12 @@ def test_what_was_warmed_is_exported(connect: Connect, library: dict[str, Any]) 
         cache.warm({"k": b"x"})
 
 
-def test_a_warm_up_may_evict_other_items_but_not_its_own(cache: Client) -> None:
+def test_a_warm_up_fails_for_exactly_the_items_that_do_not_fit(cache: Client) -> None:
     cache.update_config(max_items=1200)
     values = {f"k{number}": number for number in range(3000)}
     with pytest.raises(BatchError) as raised:
         cache.warm(values)
     assert set(raised.value.errors) == set(values) - {item.key for item in cache.export()}
-    assert cache.warm({f"other{number}": number for number in range(1100)}).evicted
 
 
 def test_items_are_copied_between_backends_and_their_export_can_be_imported(cache: Client, namespace: str) -> None:

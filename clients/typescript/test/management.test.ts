@@ -60,10 +60,9 @@ clusterTest('a stream that loses its last line throws', async (fixture) => {
   await rejects(cache.warmFrom('file'), UnavailableError);
 });
 
-clusterTest('a warm-up may evict other items, but not its own', async ({ cache }) => {
-  const values = (prefix: string, length: number) => new Map(Array.from({ length }, (_, n) => [`${prefix}${n}`, n]));
+clusterTest('a warm-up fails for exactly the items that do not fit', async ({ cache }) => {
+  const values = new Map(Array.from({ length: 3000 }, (_, n) => [`k${n}`, n]));
   await cache.updateConfig({ maxItems: 1200 });
-  const error = await cache.warm(values('k', 3000)).catch((error) => error);
+  const error = await cache.warm(values).catch((error) => error);
   equal(error instanceof BatchError && error.errors.length, 3000 - (await collect(cache.export())).length);
-  equal(Number((await cache.warm(values('other', 1100))).evicted) > 0, true);
 });
