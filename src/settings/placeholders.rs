@@ -1,17 +1,18 @@
 //! Recognises the texts that manuals and templates publish in place of a secret.
 
 /// The beginnings of placeholders, such as `your_cache_api_key` and the API key in this project's examples.
-const BEGINNINGS: [&str; 4] = ["your_", "replace_", "the_bootstrap_", "rh_5d1f0c3a9b7e4286_"];
+const BEGINNINGS: [&str; 3] = ["your_", "replace_", "rh_5d1f0c3a9b7e4286_"];
 
 /// The phrases that ask the reader to replace a text.
 const PHRASES: [&str; 7] =
     ["changeme", "change_me", "changethis", "change_this", "change_in_prod", "replace_me", "placeholder"];
 
 /// Whole placeholders. The last two are the secrets of jwt.io's example and of FastAPI's tutorial.
-const TEXTS: [&str; 6] = [
+const TEXTS: [&str; 7] = [
     "key",
     "...",
     "\u{2026}",
+    "the_bootstrap_api_key",
     "the_cluster_secret",
     "a_string_secret_at_least_256_bits_long",
     "09d25e094faa6ca2556c818166b7a9563b93f7099f6f0f4caa6cf63b88e8d3e7",
