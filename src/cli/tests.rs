@@ -209,7 +209,7 @@ fn every_option_for_a_size_or_time_takes_units_and_plain_numbers_alike() {
             "cluster quota a --max-memory 1073741824 --max-value-size 65536",
             "cluster quota a --max-memory 1GB --max-value-size 64KiB",
         ),
-        ("cluster quota a --reserved-memory 1000", "cluster quota a --reserved-memory 1k"),
+        ("cluster quota a --reserved-memory 2000000", "cluster quota a --reserved-memory 2m"),
         ("cluster settings --fill-bytes-per-s 1048576", "cluster settings --fill-bytes-per-s 1mb"),
         (
             "cluster settings --rehome-after-s 300 --reset-after-s 60",

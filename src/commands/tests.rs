@@ -190,7 +190,7 @@ fn an_import_streams_the_file_and_reports_what_failed() {
     let (ended, seen) =
         Canned::responding(&[response]).run(&["import", path.to_str().unwrap(), "--on-conflict", "skip"]);
     assert!(message(ended).contains("1 items could not be imported"));
-    assert!(seen[0].starts_with("POST /api/cache/import?on_conflict=skip "), "{seen:?}");
+    assert!(seen[0].starts_with("POST /api/cache/import?on_conflict=skip&on_full=refuse "), "{seen:?}");
     assert!(seen[0].contains("application/x-ndjson") && seen[0].contains("{\"key\": \"a\", \"value\": 1}"), "{seen:?}");
 }
 

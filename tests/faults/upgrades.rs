@@ -1,5 +1,6 @@
 //! Rolling upgrades under load, from each earlier release to this build.
 
+mod configuration;
 mod invalidations;
 mod listener;
 mod queue;

@@ -194,15 +194,12 @@ async fn keys_change_one_node_after_the_other_and_what_was_written_before_stays_
 }
 
 #[tokio::test]
-async fn a_backend_with_unencrypted_items_is_named_only_beside_an_encrypted_one() {
-    let cluster = Cluster::start_with(Options { node: |node| node.sealing = keys("OLD"), ..with_files() }).await;
+async fn encryption_that_is_turned_on_covers_the_other_backends() {
+    let cluster =
+        Cluster::start_with(Options { node: |node| node.sealing = keys("january:OLD"), ..with_files() }).await;
     let api = cluster.api();
-    let is_named =
-        async || api.get("/health").await.ok()["warnings"].to_string().contains("backend file holds unencrypted");
     switch(&api, true).await;
-    assert!(!is_named().await, "it holds nothing");
     api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "file"})).await.ok();
-    wait::until("the warning", async || is_named().await.then_some(())).await;
-    switch(&api, false).await;
-    wait::until("the warning to end", async || (!is_named().await).then_some(())).await;
+    let counted = api.get("/api/cache/encryption-keys?backend=file").await.text;
+    assert!(counted.contains("january"), "{counted}");
 }

@@ -54,13 +54,11 @@ pub(super) fn document(root: &Node, prune: bool) -> Result<(Document, Vec<Mistak
 /// Returns whether a document has the shape of an export before release 0.7.0: a version, every field of the backend
 /// `memory` in the namespace `default`, and none for all its backends.
 fn is_old_export(root: &Node) -> bool {
-    let has = |path: &[&str]| {
-        let child = |node, key: &&str| match node {
-            &Node::Map(ref entries) => entries.iter().find(|entry| *entry.key == **key).map(|entry| &*entry.value),
-            _ => None,
-        };
-        path.iter().try_fold(root, child).is_some()
-    };
+    fn child<'n>(node: &'n Node, key: &str) -> Option<&'n Node> {
+        let Node::Map(entries) = node else { return None };
+        entries.iter().find(|entry| *entry.key == *key).map(|entry| &*entry.value)
+    }
+    let has = |path: &[&str]| path.iter().copied().try_fold(root, child).is_some();
     has(&["version"])
         && Section::Cache.fields().all(|field| {
             has(&["namespaces", DEFAULT_NAMESPACE, "backends", "memory", field.name()])
@@ -150,7 +148,9 @@ impl Reader {
             Node::Null => Ok(None),
             // An export gave a unit to every multiple of 1 KiB, so such a number was typed.
             Node::Text(text)
-                if self.is_old_export && field.is_size() && text.parse().is_ok_and(|size: u64| size % 1_024 != 0) =>
+                if self.is_old_export
+                    && field.is_size()
+                    && text.parse().is_ok_and(|size: u64| !size.is_multiple_of(1_024)) =>
             {
                 if let Some(warning) = field.missing_unit(text) {
                     self.warn(entry, warning);

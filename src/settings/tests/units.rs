@@ -16,7 +16,8 @@ fn every_size_and_time_means_the_same_with_a_unit_as_without() {
     let mut tested = 0;
     for variable in VARIABLES {
         let (plain, with_unit) = match variable.expected.split(',').next() {
-            Some("bytes") => ("2097152", "2mb"),
+            Some("bytes") if variable.name == "CACHE_MAX_MEMORY" => ("2097152", "2mb"),
+            Some("bytes") => ("2048", "2kb"),
             Some("seconds") => ("7200", "2h"),
             Some("milliseconds") => ("2000", "2s"),
             _ => continue,

@@ -31,7 +31,7 @@ async fn the_commands_of_the_manual_work_in_their_order() {
         &said,
         &[
             "Set here: default_ttl\n",
-            "namespaces.shop.backends.memory.default_ttl: 1h (inherited) -> 10m",
+            "namespaces.shop.default_ttl: 1h (inherited) -> 10m",
             "\"Three_replicas,_and_a_quota_for_the_shop\"",
             "cluster.replication_factor: 3 -> 2",
             "Revision 5 is in force",

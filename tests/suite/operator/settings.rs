@@ -61,7 +61,7 @@ async fn an_edited_env_file_takes_effect_at_the_next_start_unless_the_api_has_se
     assert!(restarted.terminate().success());
     assert_eq!(restarted.logged().matches("has no effect").count(), 1, "{}", restarted.logged());
 
-    let (smaller, _) = start_dev("smaller", folder, "1").await;
+    let smaller = Process::start("smaller", folder, &[&DEV[..], &["--nodes", "1"]].concat());
     wait_logged(&smaller, "Start it with --nodes 2").await;
 }
 
