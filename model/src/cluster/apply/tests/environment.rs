@@ -20,7 +20,9 @@ fn formed_at(level: FeatureLevel) -> World {
     let mut world = World::unformed();
     world.apply(form(2)).unwrap();
     raise(&mut world, level);
-    (1..=2).for_each(|node| drop(world.start(node, 1).unwrap()));
+    for node in 1..=2 {
+        world.start(node, 1).unwrap();
+    }
     world.plan(vec![vec![NodeId(1)]; 4]).unwrap();
     world
 }
