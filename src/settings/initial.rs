@@ -100,7 +100,7 @@ fn about_cache_setting(state: &ClusterState, field: Field, wanted: u64) -> Optio
     } else if state.environment.set_through_api.contains(&field) {
         "the field was set through the API"
     } else {
-        "it has not changed since this node's previous start, or the cluster has refused it"
+        "a node's first start only records its settings, and later ones apply only valid changes"
     };
     Some(format!(
         "{setting}={text} has no effect, because {reason}. The cluster has {name}={}. To apply it, run `ringhold config set {name}={text}`",
