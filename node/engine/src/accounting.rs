@@ -81,8 +81,9 @@ impl Engine {
 
 fn stub_mismatch(shard: &Shard) -> Option<String> {
     let mut stubs = Stubs::default();
-    let slots = shard.spaces.iter().flatten().flat_map(|space| space.index.all(&shard.slots));
-    slots.for_each(|at| stubs.add(shard.slots.get(at).block()));
+    for space in shard.spaces.iter().flatten() {
+        space.index.all(&shard.slots).for_each(|at| stubs.add(space.backend, shard.slots.get(at).block()));
+    }
     (stubs != shard.stubs).then(|| format!("a shard counts {:?} for {stubs:?}", shard.stubs))
 }
 

@@ -39,13 +39,12 @@ fn with_parts(block: &Block) -> u64 {
     size_class(bytes.max(whole)) + members + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
 }
 
-/// Returns the memory that a block really takes, if it stands for an item of an external backend.
-#[inline]
-pub(crate) fn of_stub(block: &Block) -> Option<u64> {
-    (block.has_row() && block.absent().is_some() && !block.is_in_tiers()).then(|| {
-        let tags = block.each_tag().count() as u64;
-        size_class((BLOCK_HEAD_BYTES + block.own_bytes()) as u64) + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
-    })
+/// Returns the memory that an item of an external backend takes for good: its stub, or a value that is no longer than one.
+/// A longer value is in memory only until its row is written.
+#[cold]
+pub(crate) fn of_stub(block: &Block) -> u64 {
+    let bytes = BLOCK_HEAD_BYTES + block.own_bytes() - block.value().len().saturating_sub(STUB_BYTES);
+    size_class(bytes as u64) + SLOT_BYTES + INDEX_BYTES + block.each_tag().count() as u64 * TAG_BYTES
 }
 
 /// Returns how much a record counts towards `max_items`, which is normally 1. A write-through or write-behind item

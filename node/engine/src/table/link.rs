@@ -71,7 +71,7 @@ impl Shard {
         let counted = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         let part = self.part_index(shared, hash);
         shared.register_row(info, hash, &block, has_row);
-        self.stubs.add(&block);
+        self.stubs.add(info.backend, &block);
         let at = self.slots.insert(hash, block);
         let space = self.space(shared, info);
         let (ordinal, has_changed_pool) = (space.ordinal, space.former_pool.is_some());
@@ -127,8 +127,8 @@ impl Shard {
         });
         let space = self.spaces[usize::from(info.number)].as_mut().expect("a used slot's space is there");
         space.tags.replace(at, old, &block);
-        self.stubs.remove(old);
-        self.stubs.add(&block);
+        self.stubs.remove(info.backend, old);
+        self.stubs.add(info.backend, &block);
         space.tally.bytes = (space.tally.bytes + new.charge).saturating_sub(before.charge);
         let part = &mut self.parts[part];
         part.sums.replace(info.number, before, new);
@@ -204,8 +204,9 @@ impl Shard {
             version: block.version(),
             charge: (shared.charge)(block),
         });
-        self.stubs.remove(slot.block());
-        self.stubs.add(block);
+        let backend = self.spaces[usize::from(number)].as_ref().expect("a used slot's space is there").backend;
+        self.stubs.remove(backend, slot.block());
+        self.stubs.add(backend, block);
         self.count_led(part, number, |led| {
             led.admit(0, new.charge);
             led.release(0, before.charge);
@@ -228,6 +229,7 @@ impl Shard {
         let space = self.spaces[usize::from(number)].as_mut().expect("a used slot's space is there");
         space.index.remove(&mut self.slots, at);
         space.tags.remove(at, self.slots.get(at).block());
+        self.stubs.remove(space.backend, self.slots.get(at).block());
         if let Some(prefixes) = &mut space.prefixes {
             prefixes.remove(self.slots.get(at), at);
         }
@@ -254,7 +256,6 @@ impl Shard {
             self.set_listed(shared, part_index, may_order, Relisting::Done);
         }
         let block = self.slots.remove(at).expect("a linked slot holds a block");
-        self.stubs.remove(&block);
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };
         let charge = counted.charge;
         Unlinked { part: part_index, space: number, generation, has_changed_pool, is_cleared, hash, charge, record }

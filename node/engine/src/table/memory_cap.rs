@@ -2,7 +2,7 @@
 
 use std::iter::Sum;
 
-use ringhold_model::config::CacheConfig;
+use ringhold_model::config::{Backend, CacheConfig};
 
 use crate::records::{Block, charge};
 
@@ -39,19 +39,20 @@ pub(crate) struct Stubs {
 }
 
 impl Stubs {
-    /// Counts a block, if it is such a stub.
+    /// Counts a block, if its backend is an external one.
     #[inline]
-    pub(crate) fn add(&mut self, block: &Block) {
-        if let Some(bytes) = charge::of_stub(block) {
-            (self.count, self.bytes) = (self.count + 1, self.bytes + bytes);
+    pub(crate) fn add(&mut self, backend: Backend, block: &Block) {
+        if backend != Backend::Memory {
+            (self.count, self.bytes) = (self.count + 1, self.bytes + charge::of_stub(block));
         }
     }
 
     /// Undoes [`Self::add`].
     #[inline]
-    pub(crate) fn remove(&mut self, block: &Block) {
-        if let Some(bytes) = charge::of_stub(block) {
-            (self.count, self.bytes) = (self.count.saturating_sub(1), self.bytes.saturating_sub(bytes));
+    pub(crate) fn remove(&mut self, backend: Backend, block: &Block) {
+        if backend != Backend::Memory {
+            (self.count, self.bytes) =
+                (self.count.saturating_sub(1), self.bytes.saturating_sub(charge::of_stub(block)));
         }
     }
 }

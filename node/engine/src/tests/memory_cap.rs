@@ -94,3 +94,15 @@ fn stubs_use_the_room_that_memory_leaves_and_give_half_of_it_back() {
         "{bytes}"
     );
 }
+
+#[test]
+fn short_values_that_stay_in_memory_count_like_stubs() {
+    let mut rig = with_files();
+    for n in 1..=3_000 {
+        let key = n.to_string();
+        let op = rig.op(&key, Action::Set { n, record: record(b"1") });
+        rig.engine.execute(&PointRequest { backend: Backend::File, ..rig.request(op, false, n) }, rig.now);
+    }
+    let (bytes, _) = store_files(&mut rig, 0);
+    assert!((CAP * 9 / 10..=CAP).contains(&bytes), "{bytes}");
+}
