@@ -41,7 +41,7 @@ fn flips() -> Vec<Flip> {
         flip("CACHE_DEFAULT_TTL", "77", json!([3_600, 3_600]), json!([77, 77])),
         flip("CACHE_CLEANUP_INTERVAL", "1", json!(300), json!(1)),
         flip("CACHE_MAX_ITEMS", "5", json!([10_000, 10_000, 40]), json!([5, 5, 5])),
-        flip("CACHE_MAX_MEMORY", "2000", json!([104_857_600, 104_857_600, true]), json!([2_000, 2_000, false])),
+        flip("CACHE_MAX_MEMORY", "2000B", json!([104_857_600, 104_857_600, true]), json!([2_000, 2_000, false])),
         flip("CACHE_MAX_KEY_LENGTH", "20", served(), refused(422, "validation_error")),
         flip("CACHE_MAX_VALUE_SIZE", "500", served(), refused(413, "too_large")),
         flip("CACHE_MAX_BATCH_SIZE", "6", served(), refused(413, "too_large")),
