@@ -5,6 +5,7 @@
 //! Reading order: `file` → `source` → `data_key` → `save` → `contents` → `target` → `step` → `plan` → `load` → `evictions` → `restore`.
 
 mod contents;
+mod covering;
 mod data_key;
 mod dictionaries;
 mod evictions;

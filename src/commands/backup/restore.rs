@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::{
     contents::{self, Contents},
+    covering::restore_covering_values,
     data_key,
     evictions::Evictions,
     file::{Header, Omission, Reader, SpaceSize},
@@ -77,7 +78,7 @@ impl<'a> Restore<'a> {
         };
         let target = target::inspect(api, &needed, importance).await?;
         if target.state.has_covering_fields() {
-            contents.state.cover_backends();
+            restore_covering_values(&mut contents.state)?;
         }
         let is_usable = |backend: &Backend| target.backends.contains(backend) && !target.down.contains(backend);
         let missing = needed.iter().filter(|backend| !is_usable(backend)).map(|backend| {
