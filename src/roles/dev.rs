@@ -100,7 +100,7 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         if is_restart {
             wait_until_ready(&handles, cancel);
         }
-        // Apply the document after the snapshot, which brings the configuration of the last run with it.
+        // Apply the document after the snapshot, which brings the last run's quotas and cluster settings with it.
         let served = config.map_or(Ok(()), |config| configure(config, &options, cancel)).and_then(|()| {
             // Warnings come before the banner.
             log_queue::flush(log_queue::EXIT_WAIT);

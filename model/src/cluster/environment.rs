@@ -19,7 +19,7 @@ pub struct StartSettings {
     pub values: CacheSettings,
 }
 
-/// What the cluster knows about the nodes' settings.
+/// The nodes' recorded cache settings, and the state that decides which of them take effect.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Environment {
     /// The settings of each node's latest start.

@@ -1,4 +1,4 @@
-//! What becomes of the configuration of release 0.6.0 in an upgrade, with a router of each release.
+//! Tests the conversion of release 0.6.0's configuration in an upgrade, with a router of each release.
 
 use ringhold_harness::{client::Api, process::binary, wait};
 use ringhold_model::FeatureLevel;

@@ -1,4 +1,4 @@
-//! What the access log shows of a key. Keys often end in a secret, such as a session's id.
+//! A key's prefix and hash, which the access log shows instead of the key. Keys often end in a secret, such as a session's id.
 
 use std::fmt;
 

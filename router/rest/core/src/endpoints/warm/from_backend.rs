@@ -147,7 +147,7 @@ struct Warming {
     /// The limit in items per second, if any.
     pace: Option<u32>,
     began: Instant,
-    /// The same moment as a Unix time in milliseconds.
+    /// The start of the copy as a Unix time in milliseconds.
     began_ms: u64,
     /// The number of matching items in the source at the start.
     total: u64,
