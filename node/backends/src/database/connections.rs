@@ -125,17 +125,22 @@ impl Connections {
         }
         if self.dialect == Dialect::Sqlite {
             // If the file was deleted, the open connections still refer to it.
-            let _all = self.free.acquire_many(CONNECTIONS_MAX as u32).await.map_err(|_| closed())?;
-            let idle = std::mem::take(&mut *self.idle.lock());
-            for (session, _) in idle {
-                drop(session.connection.close().await);
-            }
+            self.close_all().await;
         }
         let (slot, mut session) = self.connect().await?;
         Box::pin(schema::prepare(&mut session, self.dialect)).await?;
         self.keep(slot, session);
         self.has_tables.store(true, Relaxed);
         Ok(())
+    }
+
+    /// Waits for the running statements, and then until all connections are closed.
+    pub(super) async fn close_all(&self) {
+        let _all = self.free.acquire_many(CONNECTIONS_MAX as u32).await;
+        let idle = std::mem::take(&mut *self.idle.lock());
+        for (session, _) in idle {
+            drop(session.connection.close().await);
+        }
     }
 
     /// Runs a statement and returns its rows.

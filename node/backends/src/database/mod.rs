@@ -102,6 +102,12 @@ impl Database {
         Ok(Self { writes, connections, file, file_check, incarnation, restarts, damaged })
     }
 
+    /// Waits until the connections are closed. A driver that is merely dropped closes them on other threads, where SQLite
+    /// deletes its `-wal` and `-shm` files at some later time.
+    pub async fn close(self) {
+        self.connections.close_all().await;
+    }
+
     /// Arranges for SQLite's file to be created again if it was deleted.
     async fn check_file(&self) {
         let Some(file) = self.file.clone() else { return };
