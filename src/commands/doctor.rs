@@ -3,6 +3,7 @@
 //! Each process reports its own problems in `/health`. This module adds the checks that work only from outside:
 //! reachability, clock skew, mixed versions and shared machines.
 
+mod api_keys;
 mod links;
 mod machines;
 mod restarts;
@@ -122,7 +123,12 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
                 places.extend(checked.into_iter().filter(|result| result.version.is_some()));
             }
         }
-        places.push(check_cluster(cluster, &places));
+        let is_reached = cluster.is_ok();
+        let mut result = check_cluster(cluster, &places);
+        if is_reached {
+            result.changes.extend(api_keys::problems(client).await);
+        }
+        places.push(result);
     }
     // Check only the settings file, not the environment, where `CACHE_API_KEY` may be this client's own credential.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));

@@ -67,7 +67,7 @@ async fn patterns_match_whole_keys_as_fnmatch_does() {
         ("a[a-]b", &["a-b"]),
         ("a[\\]b", &["a\\b"]),
         ("a\\b", &["a\\b"]),
-        ("a[^]b", &["a^b"]),
+        ("a^b", &["a^b"]),
         ("[?]", &["?"]),
         ("?", &["?"]),
         ("?1", &["e1", "é1"]),
@@ -205,4 +205,31 @@ async fn a_removal_reports_its_progress_and_finishes_through_a_failover() {
     assert!(first["ranges"].as_u64() > Some(0), "{first}");
     assert_eq!(json!([status["status"], body["deleted_count"]]), json!([200, 1]), "{body}");
     assert_eq!(matched(&api, "*").await, ["kept"]);
+}
+
+#[tokio::test]
+async fn a_caret_after_a_bracket_is_refused_by_every_endpoint_and_removes_nothing() {
+    let api = filled().await;
+    let mut responses = vec![
+        api.post("/api/cache/invalidate", &json!({"pattern": "user:[^1]"})).await,
+        api.post("/api/cache/invalidate/preview", &json!({"pattern": "user:[^1]"})).await,
+    ];
+    let document = api.get("/openapi.json").await.ok();
+    for (path, methods) in document["paths"].as_object().expect("an object") {
+        for (method, operation) in methods.as_object().expect("an object") {
+            if operation["parameters"].as_array().is_some_and(|all| all.iter().any(|one| one["name"] == "pattern")) {
+                let request = api.request(method.to_uppercase().parse().unwrap(), &path.replace("{source}", "file"));
+                // An event stream that accepted the pattern would never end.
+                responses.push(api.send(request.query(&[("pattern", "user:[^1]")]).timeout(wait::TIMEOUT)).await);
+            }
+        }
+    }
+    assert!(responses.len() >= 10, "{responses:?}");
+    for response in responses {
+        assert!(response.status == 422 && response.text.contains("`[!`"), "{response:?}");
+    }
+    assert_eq!(matched(&api, "*").await.len(), KEYS.len());
+    assert_eq!(matched(&api, "a[*^]b").await, ["a*b", "a^b"], "a later caret is a member of the class");
+    api.set("[^", json!(1)).await;
+    assert_eq!(matched(&api, "[[]^").await, ["[^"]);
 }

@@ -9,6 +9,9 @@
 //! case-sensitive, and every string of valid length is a valid pattern. In a binary key, each byte that is not valid
 //! UTF-8 counts as one U+FFFD.
 //!
+//! Routers refuse a user's pattern that [has `[^`](has_caret_class). It still parses here, with `^` as a member of the
+//! class, because routers of release 0.6.0 send it to the nodes.
+//!
 //! Matching never backtracks, so a hostile pattern cannot be slow. Patterns of only literals and stars run as substring
 //! searches, in time linear in the key. All others run as a bit-parallel automaton that updates at most 17 words per
 //! character.
@@ -29,6 +32,12 @@ use crate::key::{escaped, is_escaped, is_escaped_bytes, key_bytes};
 
 /// The maximum length of a pattern, in bytes.
 pub const PATTERN_BYTES_MAX: usize = 1_024;
+
+/// Returns whether a pattern contains `[^`. Redis, shells and regular expressions negate a class that way, so its author
+/// probably means the opposite of what it matches here.
+pub fn has_caret_class(pattern: &str) -> bool {
+    pattern.contains("[^")
+}
 
 /// The reason why a pattern is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

@@ -1,13 +1,19 @@
 //! The life cycle of API keys: creation, rotation and revocation.
 
+use base64::{Engine, engine::general_purpose::STANDARD};
+use reqwest::Method;
+use ring::digest::{SHA256, digest};
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    issuer::in_seconds,
+    resp::Client,
     wait,
 };
 use serde_json::{Value, json};
 
-use super::{FIRST_KEY, admin, guarded, made};
+use super::{FIRST_KEY, JWT_SECRET, admin, guarded, made, tokens::token};
+use crate::backup::{Shell, assert_says};
 
 /// Returns the status of a read with this API key.
 async fn status(router: &Api, key: &str) -> u16 {
@@ -234,4 +240,31 @@ async fn only_expired_keys_make_room_for_new_ones() {
     assert_eq!([&listed["keys"][0]["id"], &listed["keys"][1]["id"]], ["0000000000000001", "0000000000000003"]);
     create().await.ok();
     create().await.refused(409, "conflict");
+}
+
+#[tokio::test]
+async fn a_credential_with_a_caret_in_a_class_is_refused_and_doctor_names_the_key() {
+    let cluster = guarded().await;
+    let (api, admin, shell) = (cluster.api(), admin(&cluster), Shell::new());
+    let new = admin.post("/api/keys", &json!({"name": "new", "scopes": ["read"], "key_patterns": ["[^s]*"]})).await;
+    assert!(new.status == 422 && new.text.contains("`[!`"), "{new:?}");
+    let (good_id, negated) = made(&admin, json!({"scopes": ["read"], "key_patterns": ["[!s]*"]})).await;
+    assert_eq!(status(&api, &negated).await, 200);
+    let doctor = format!("--api-key {FIRST_KEY} doctor");
+    assert!(!shell.run(&api, &doctor, 0).await.contains("API key"));
+
+    // A backup of an earlier release may contain such a key, and is restored whole.
+    let id = "00000000000000aa";
+    let stored = negated.replace(&good_id, id);
+    let hash = STANDARD.encode(digest(&SHA256, stored.as_bytes()));
+    let saved = json!({"name": "old", "scopes": ["read"], "key_patterns": ["[^s]*"], "created_at_ms": 1, "secret_sha256": hash});
+    admin.send(admin.request(Method::PUT, &format!("/api/keys/{id}")).json(&saved)).await.ok();
+    let token = token(JWT_SECRET, &json!({"exp": in_seconds(600), "scope": "read", "key_patterns": ["a", "[^s]*"]}));
+    for credential in [stored, token] {
+        let refusal = api.with_key(&credential).get("/api/cache/get/session:1").await;
+        assert!(refusal.status == 401 && refusal.text.contains("`[!`"), "{refusal:?}");
+        let mut redis = Client::connect(cluster.redis_addresses()[0]).await;
+        assert_says(&redis.call(&format!("AUTH {credential}")).await, &["WRONGPASS", "`[!`"]);
+    }
+    assert_says(&shell.run(&api, &doctor, 1).await, &[&format!("API key {id} (old)"), "[^s]*", "`[!`"]);
 }

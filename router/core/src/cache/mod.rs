@@ -73,7 +73,7 @@ pub use crate::{
     clock::wall_ms,
     failure::{Applied, Failure, NO_AUTH, REPLY_TOO_LARGE, RateLimit, RateLimitStatus, Reason},
     identity::{
-        ADMIN, Caller, Permission, Reach, Scope, Secret, TokenRefusal, hash, id_text, new_id, new_text, parse_id,
+        ADMIN, Caller, CredentialRefusal, Permission, Reach, Scope, Secret, hash, id_text, new_id, new_text, parse_id,
     },
     view::ViewCell,
 };

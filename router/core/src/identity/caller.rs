@@ -10,7 +10,7 @@ use ringhold_model::{
     cluster::{self, SecretHash},
 };
 
-use super::{Grant, Keys, Payer, Permission, Prepaid, TokenRefusal, network_of};
+use super::{CredentialRefusal, Grant, Keys, Payer, Permission, Prepaid, network_of};
 use crate::{
     clock::wall_ms,
     failure::{Failure, Reason},
@@ -36,8 +36,8 @@ pub(crate) enum Identity {
     Holder(Arc<Grant>, Option<u64>, Option<(KeyId, SecretHash)>),
     /// The credential is missing or invalid.
     Unknown,
-    /// The token is refused for a reason that its holder is told.
-    Refused(TokenRefusal),
+    /// The credential is refused for a reason that its holder is told.
+    Refused(CredentialRefusal),
 }
 
 impl Caller {
@@ -57,15 +57,15 @@ impl Caller {
         match (&self.identity, need) {
             (_, Permission::Public) | (Identity::Anyone, _) | (Identity::Holder(..), Permission::Known) => Ok(()),
             (Identity::Holder(grant, ..), Permission::Granted(scope, reach)) => grant.check(scope, reach, namespace),
-            (Identity::Refused(TokenRefusal::Audience), _) => Err(Failure::not_applied(Reason::MisdirectedToken)),
+            (Identity::Refused(CredentialRefusal::Audience), _) => Err(Failure::not_applied(Reason::MisdirectedToken)),
             (Identity::Unknown | Identity::Refused(_), _) => Err(Failure::not_applied(Reason::UnknownCaller)),
         }
     }
 
-    /// Returns why the caller's token was refused, if it may be told. A front end reports this in place of the failure of
+    /// Returns why the caller's credential was refused, if it may be told. A front end reports this in place of the failure of
     /// [`Self::check`].
     #[inline]
-    pub const fn refusal(&self) -> Option<TokenRefusal> {
+    pub const fn refusal(&self) -> Option<CredentialRefusal> {
         match self.identity {
             Identity::Refused(refusal) => Some(refusal),
             _ => None,

@@ -11,10 +11,10 @@ use std::{
 use ringhold_model::{
     KeyId,
     cluster::{AccessKey, ClusterState, KeySecret, SecretHash},
-    pattern::Pattern,
+    pattern::{Pattern, has_caret_class},
 };
 
-use super::{Grant, Identity, secret};
+use super::{CredentialRefusal, Grant, Identity, secret};
 
 /// The resolution of an API key's last-use time. It is coarse because each update is a Raft log entry.
 const USE_STEP_MS: u64 = 60_000;
@@ -32,6 +32,8 @@ struct Entry {
     secrets: Vec<KeySecret>,
     expires_at_ms: Option<u64>,
     grant: Arc<Grant>,
+    /// Whether a pattern grants the opposite of what it seems to, so that the key is refused.
+    has_caret_class: bool,
     /// The time of the last use on this router, in milliseconds since the Unix epoch. All workers write it, and a lost
     /// update is harmless.
     used_at_ms: AtomicU64,
@@ -54,6 +56,9 @@ impl Keys {
     /// only whether the id exists, and ids are not secret.
     pub(crate) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
         let (entry, ends_at_ms) = self.valid(id, hash, now_ms)?;
+        if entry.has_caret_class {
+            return Some(Identity::Refused(CredentialRefusal::CaretInApiKey));
+        }
         Some(Identity::Holder(entry.grant.clone(), ends_at_ms, Some((id, *hash))))
     }
 
@@ -108,6 +113,7 @@ impl Entry {
             secrets: key.secrets.clone(),
             expires_at_ms: key.expires_at_ms,
             grant: Arc::new(grant),
+            has_caret_class: key.patterns.iter().any(|pattern| has_caret_class(pattern)),
             used_at_ms: AtomicU64::new(used_at_ms),
         }
     }

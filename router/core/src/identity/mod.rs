@@ -20,6 +20,6 @@ pub(crate) use keys::Keys;
 pub(crate) use payer::{Payer, network_of};
 pub use permission::{ADMIN, Permission, Reach, Scope};
 pub(crate) use prepaid::Prepaid;
-pub use refusal::TokenRefusal;
+pub use refusal::CredentialRefusal;
 pub use secret::{Secret, hash, id_text, new_id, new_text, parse_id};
 pub(crate) use tenant::Tenant;

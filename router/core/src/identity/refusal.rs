@@ -1,12 +1,12 @@
-//! The reasons for refusing a token that its holder is told.
+//! The reasons for refusing a credential that its holder is told.
 
-/// The reason why a JSON web token is refused.
+/// The reason why a JSON web token or an API key is refused.
 ///
 /// A reason about a claim is given only once the signature has been verified. The others reveal nothing but the kinds of
 /// tokens that the router accepts, and the provider's key ids, which are public.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum TokenRefusal {
+pub enum CredentialRefusal {
     /// The token is signed with a private key, but the router has no identity provider.
     NoProvider,
     /// The header names an algorithm that is not supported, or not that of the signature.
@@ -71,6 +71,10 @@ pub enum TokenRefusal {
     KeyX,
     /// The router skips the token's key because of its `y`.
     KeyY,
+    /// A pattern in `key_patterns` contains `[^`.
+    CaretInToken,
+    /// A pattern of the API key contains `[^`, which earlier releases accepted.
+    CaretInApiKey,
 }
 
 /// Builds the message for a token whose key the provider has, but the router does not use.
@@ -80,7 +84,7 @@ macro_rules! skipped_key {
     };
 }
 
-impl TokenRefusal {
+impl CredentialRefusal {
     /// The text that precedes the reason in each message about a skipped key.
     pub(crate) const SKIPPED_KEY: &str = skipped_key!("");
 
@@ -89,7 +93,8 @@ impl TokenRefusal {
         matches!(self, Self::KeysUnavailable | Self::KeysPending | Self::Busy)
     }
 
-    /// Returns the message for the client. Each starts with "The token", by which the console recognises it.
+    /// Returns the message for the client. Each starts with "The token" or "The API key's", by which the console
+    /// recognises it.
     pub const fn text(self) -> &'static str {
         match self {
             Self::NoProvider => {
@@ -141,6 +146,12 @@ impl TokenRefusal {
             Self::Scopes => "The token's claim `scopes` must be a list of strings; a string belongs in `scope`",
             Self::Namespaces => "The token's claim `namespaces` must be a list of names",
             Self::KeyPatterns => "The token's claim `key_patterns` must be a list of valid patterns",
+            Self::CaretInToken => {
+                "The token's claim `key_patterns` contains `[^`, which does not negate a class here; write `[!`"
+            }
+            Self::CaretInApiKey => {
+                "The API key's patterns contain `[^`, which does not negate a class here; replace the key by one with `[!`"
+            }
             Self::NoScope => {
                 "The token grants no scope: it needs `read`, `write` or `admin` in the claim of CACHE_JWT_SCOPES_CLAIM, or a \
                  role of CACHE_JWT_ROLE_SCOPES in the claim of CACHE_JWT_ROLES_CLAIM. If neither claim is set, `scope`, \

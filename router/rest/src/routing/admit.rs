@@ -17,7 +17,7 @@ use ringhold_rest_core::{
     respond,
 };
 use ringhold_router_core::{
-    cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason, Scope, TokenRefusal},
+    cache::{ADMIN, Cache, Caller, CredentialRefusal, Failure, Permission, RateLimitStatus, Reach, Reason, Scope},
     connections::Peer,
     usage,
 };
@@ -123,7 +123,7 @@ fn call_kind(method: &Method) -> CallKind {
 
 /// Returns the error for a refused token. If the token may be valid, it is 503, so that the client keeps it and retries.
 #[cold]
-fn refused_token(refusal: TokenRefusal, method: &Method) -> ApiError {
+fn refused_token(refusal: CredentialRefusal, method: &Method) -> ApiError {
     if refusal.is_retryable() {
         ApiError::unavailable(refusal.text(), call_kind(method))
     } else {

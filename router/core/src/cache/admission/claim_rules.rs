@@ -11,7 +11,7 @@ use super::{
     claims::{holder, is_for, list, one_or_list, optional, patterns, scopes, timed},
     verified::Verified,
 };
-use crate::identity::{Grant, TokenRefusal};
+use crate::identity::{CredentialRefusal, Grant};
 
 /// The claims in which providers put OAuth scopes. A string in one of them is a space-separated list.
 const SCOPE_CLAIMS: [&str; 3] = ["scope", "scopes", "scp"];
@@ -56,20 +56,27 @@ impl ClaimRules {
         timed(find(claims, "exp"), find(claims, "nbf"), grant)
     }
 
-    fn grant(&self, claims: &Map<String, Value>, signed: &str, audiences: &[String]) -> Result<Grant, TokenRefusal> {
+    fn grant(
+        &self,
+        claims: &Map<String, Value>,
+        signed: &str,
+        audiences: &[String],
+    ) -> Result<Grant, CredentialRefusal> {
         if find(claims, "iss").and_then(Value::as_str) != Some(self.issuer.as_str()) {
-            return Err(TokenRefusal::Issuer);
+            return Err(CredentialRefusal::Issuer);
         }
         // A token that names another service in `aud` stays refused, whatever its other claims say.
         let audience = find(claims, "aud").or_else(|| find(claims, self.audience_claim.as_deref()?));
         if !audience.is_some_and(|claim| is_for(claim, audiences)) {
-            return Err(TokenRefusal::ProviderAudience);
+            return Err(CredentialRefusal::ProviderAudience);
         }
         let subject = find(claims, "sub").map(|claim| claim.as_str().map_or_else(|| claim.to_string(), str::to_owned));
         Ok(Grant {
             // The same subject in an HS256 token is somebody else, who must not share limits or subscriptions with this one.
             holder: format!("provider {}", holder(subject.as_deref(), signed)).into(),
-            scopes: Some(self.scopes(claims)).filter(|all| *all != Scopes::default()).ok_or(TokenRefusal::NoScope)?,
+            scopes: Some(self.scopes(claims))
+                .filter(|all| *all != Scopes::default())
+                .ok_or(CredentialRefusal::NoScope)?,
             namespaces: self.namespaces(claims)?,
             patterns: patterns(find(claims, "key_patterns"))?,
             ..Grant::default()
@@ -97,14 +104,16 @@ impl ClaimRules {
         all
     }
 
-    fn namespaces(&self, claims: &Map<String, Value>) -> Result<Option<Vec<String>>, TokenRefusal> {
+    fn namespaces(&self, claims: &Map<String, Value>) -> Result<Option<Vec<String>>, CredentialRefusal> {
         let valid = |names: Vec<&str>| {
             let names: Vec<_> = names.into_iter().filter(|name| is_namespace(name)).map(str::to_owned).collect();
             (!names.is_empty()).then_some(names)
         };
         match &self.namespaces_claim {
-            Some(name) => find(claims, name).and_then(words).and_then(valid).map(Some).ok_or(TokenRefusal::NoNamespace),
-            None => optional(find(claims, "namespaces"), |claim| valid(words(claim)?), TokenRefusal::Namespaces),
+            Some(name) => {
+                find(claims, name).and_then(words).and_then(valid).map(Some).ok_or(CredentialRefusal::NoNamespace)
+            }
+            None => optional(find(claims, "namespaces"), |claim| valid(words(claim)?), CredentialRefusal::Namespaces),
         }
     }
 }

@@ -15,13 +15,13 @@ use std::sync::Arc;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ringhold_model::{
     cluster::{Scopes, SecretHash},
-    pattern::Pattern,
+    pattern::{Pattern, has_caret_class},
 };
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::verified::Verified;
-use crate::identity::{Grant, TokenRefusal, secret};
+use crate::identity::{CredentialRefusal, Grant, secret};
 
 /// The maximum length of a subject that is used verbatim, in bytes.
 const SUBJECT_BYTES_MAX: usize = 128;
@@ -45,14 +45,14 @@ impl Claims {
         timed(self.exp.as_ref(), self.nbf.as_ref(), self.grant(audiences, signed))
     }
 
-    fn grant(&self, audiences: &[String], signed: &str) -> Result<Grant, TokenRefusal> {
+    fn grant(&self, audiences: &[String], signed: &str) -> Result<Grant, CredentialRefusal> {
         if self.aud.as_ref().is_some_and(|claim| !is_for(claim, audiences)) {
-            return Err(TokenRefusal::Audience);
+            return Err(CredentialRefusal::Audience);
         }
-        let subject = optional(self.sub.as_ref(), Value::as_str, TokenRefusal::Subject)?;
-        let listed = optional(self.scopes.as_ref(), list, TokenRefusal::Scopes)?.unwrap_or_default();
-        let words = optional(self.scope.as_ref(), Value::as_str, TokenRefusal::Scope)?.unwrap_or_default();
-        let namespaces = optional(self.namespaces.as_ref(), list, TokenRefusal::Namespaces)?;
+        let subject = optional(self.sub.as_ref(), Value::as_str, CredentialRefusal::Subject)?;
+        let listed = optional(self.scopes.as_ref(), list, CredentialRefusal::Scopes)?.unwrap_or_default();
+        let words = optional(self.scope.as_ref(), Value::as_str, CredentialRefusal::Scope)?.unwrap_or_default();
+        let namespaces = optional(self.namespaces.as_ref(), list, CredentialRefusal::Namespaces)?;
         Ok(Grant {
             holder: holder(subject, signed).into(),
             scopes: scopes(listed.into_iter().chain(words.split(' '))),
@@ -64,9 +64,9 @@ impl Claims {
 }
 
 /// Limits a grant to the time between the claims `nbf` and `exp`.
-pub(super) fn timed(exp: Option<&Value>, nbf: Option<&Value>, grant: Result<Grant, TokenRefusal>) -> Verified {
-    match (exp.and_then(Value::as_f64), optional(nbf, Value::as_f64, TokenRefusal::Start)) {
-        (None, _) => Verified::refused(TokenRefusal::Expiry),
+pub(super) fn timed(exp: Option<&Value>, nbf: Option<&Value>, grant: Result<Grant, CredentialRefusal>) -> Verified {
+    match (exp.and_then(Value::as_f64), optional(nbf, Value::as_f64, CredentialRefusal::Start)) {
+        (None, _) => Verified::refused(CredentialRefusal::Expiry),
         (_, Err(refusal)) => Verified::refused(refusal),
         (Some(ends_at_s), Ok(start)) => {
             Verified { grant: grant.map(Arc::new), starts_at_s: start.unwrap_or(f64::NEG_INFINITY), ends_at_s }
@@ -78,8 +78,8 @@ pub(super) fn timed(exp: Option<&Value>, nbf: Option<&Value>, grant: Result<Gran
 pub(super) fn optional<'v, T>(
     claim: Option<&'v Value>,
     read: impl FnOnce(&'v Value) -> Option<T>,
-    refusal: TokenRefusal,
-) -> Result<Option<T>, TokenRefusal> {
+    refusal: CredentialRefusal,
+) -> Result<Option<T>, CredentialRefusal> {
     claim.map(|claim| read(claim).ok_or(refusal)).transpose()
 }
 
@@ -99,9 +99,12 @@ pub(super) fn is_for(claim: &Value, audiences: &[String]) -> bool {
 }
 
 /// Reads the claim `key_patterns`.
-pub(super) fn patterns(claim: Option<&Value>) -> Result<Option<Vec<Pattern>>, TokenRefusal> {
+pub(super) fn patterns(claim: Option<&Value>) -> Result<Option<Vec<Pattern>>, CredentialRefusal> {
+    if claim.and_then(list).is_some_and(|texts| texts.into_iter().any(has_caret_class)) {
+        return Err(CredentialRefusal::CaretInToken);
+    }
     let parse = |claim| list(claim)?.into_iter().map(|text| Pattern::parse(text).ok()).collect();
-    optional(claim, parse, TokenRefusal::KeyPatterns)
+    optional(claim, parse, CredentialRefusal::KeyPatterns)
 }
 
 /// Returns the scopes among `words`.

@@ -9,7 +9,7 @@
 //!
 //! API keys are part of the cluster state, so they become valid and invalid on all routers alike. Secrets are compared
 //! as hashes, in constant time. All invalid credentials get the same error, except that the holder of a
-//! token is told why it is refused (`TokenRefusal`).
+//! token is told why it is refused (`CredentialRefusal`).
 //!
 //! Reading order: `crate::identity` → `identify` → `gate` → `token` → `verified` and `claims`, and for an identity
 //! provider `provider` → `key_set` → `claim_rules` → `lanes`.

@@ -20,7 +20,7 @@ use super::{
     claim_rules::ClaimRules,
     key_set::{KeySet, Skipped},
 };
-use crate::identity::TokenRefusal;
+use crate::identity::CredentialRefusal;
 
 /// The most tokens with unknown keys that are remembered. One that is forgotten only waits for another fetch.
 const TOKENS_MAX: usize = 1_024;
@@ -138,17 +138,17 @@ impl Provider {
 
     /// Waits for a fetch that is recent enough to judge the token with this hash. It fails at once if that fetch comes too
     /// late, and during an outage, because the fetch is then being repeated anyway.
-    pub(super) async fn refresh(&self, token: &SecretHash, deadline: Instant) -> Result<(), TokenRefusal> {
+    pub(super) async fn refresh(&self, token: &SecretHash, deadline: Instant) -> Result<(), CredentialRefusal> {
         let ((since, due_at), mut fetches) = (self.ask(token), self.last_fetch.subscribe());
         let is_over = |last: &Option<Fetch>| {
             last.as_ref().is_some_and(|fetch| fetch.failure.is_some() || fetch.began_at >= since)
         };
         if due_at >= deadline && !is_over(&fetches.borrow()) {
-            return Err(TokenRefusal::KeysPending);
+            return Err(CredentialRefusal::KeysPending);
         }
         match timeout_at(deadline, fetches.wait_for(is_over)).await {
             Ok(Ok(last)) if last.as_ref().is_some_and(|fetch| fetch.failure.is_none()) => Ok(()),
-            _ => Err(TokenRefusal::KeysUnavailable),
+            _ => Err(CredentialRefusal::KeysUnavailable),
         }
     }
 

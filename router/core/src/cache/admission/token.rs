@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     clock::ClusterClock,
-    identity::{Identity, Secret, TokenRefusal, secret},
+    identity::{CredentialRefusal, Identity, Secret, secret},
 };
 
 /// The longest token whose header is parsed before its signature is verified, in bytes. No HTTP request holds a longer one.
@@ -95,10 +95,10 @@ impl Tokens {
             return None;
         }
         Some(match (decode::<Header>(parts.header), decode::<Claims>(parts.claims)) {
-            (Some(header), _) if header.alg != "HS256" => Verified::refused(TokenRefusal::Algorithm),
-            (Some(header), _) if header.crit.is_some() => Verified::refused(TokenRefusal::Critical),
+            (Some(header), _) if header.alg != "HS256" => Verified::refused(CredentialRefusal::Algorithm),
+            (Some(header), _) if header.crit.is_some() => Verified::refused(CredentialRefusal::Critical),
             (Some(_), Some(claims)) => claims.judge(&self.audiences, parts.signed),
-            _ => Verified::refused(TokenRefusal::Malformed),
+            _ => Verified::refused(CredentialRefusal::Malformed),
         })
     }
 
@@ -110,18 +110,18 @@ impl Tokens {
         let (Some(parts), Some(header)) = (parts, header) else { return Identity::Unknown };
         let provider = match (&self.provider, ALGORITHMS.contains(&header.alg.as_str())) {
             (Some(provider), true) => provider,
-            (None, true) => return Identity::Refused(TokenRefusal::NoProvider),
+            (None, true) => return Identity::Refused(CredentialRefusal::NoProvider),
             (_, false) if header.alg == "HS256" => return Identity::Unknown,
-            (_, false) => return Identity::Refused(TokenRefusal::Algorithm),
+            (_, false) => return Identity::Refused(CredentialRefusal::Algorithm),
         };
         let deadline = Instant::now() + provider.timeout;
         let verify = || timeout_at(deadline, self.verify_with_keys(provider, (token, &parts, &header), address, clock));
-        let identity = verify().await.unwrap_or(Identity::Refused(TokenRefusal::Busy));
-        if !matches!(identity, Identity::Refused(TokenRefusal::UnknownKey)) {
+        let identity = verify().await.unwrap_or(Identity::Refused(CredentialRefusal::Busy));
+        if !matches!(identity, Identity::Refused(CredentialRefusal::UnknownKey)) {
             return identity;
         }
         match provider.refresh(&secret::hash(token), deadline).await {
-            Ok(()) => verify().await.unwrap_or(Identity::Refused(TokenRefusal::Busy)),
+            Ok(()) => verify().await.unwrap_or(Identity::Refused(CredentialRefusal::Busy)),
             Err(refusal) => Identity::Refused(refusal),
         }
     }
@@ -134,7 +134,8 @@ impl Tokens {
         clock: &ClusterClock,
     ) -> Identity {
         let (id, keys) = (header.kid.as_deref(), provider.keys.load_full());
-        let refusal = || id.and_then(|id| keys.exclusion_of(id)).map_or(TokenRefusal::UnknownKey, |why| why.refusal);
+        let refusal =
+            || id.and_then(|id| keys.exclusion_of(id)).map_or(CredentialRefusal::UnknownKey, |why| why.refusal);
         let unverified = if keys.has(id) { Identity::Unknown } else { Identity::Refused(refusal()) };
         if keys.candidates(id, &header.alg).is_empty() {
             return unverified;
@@ -151,9 +152,9 @@ impl Tokens {
             return unverified;
         };
         let verified = match decode(parts.claims) {
-            _ if header.crit.is_some() => Verified::refused(TokenRefusal::Critical),
+            _ if header.crit.is_some() => Verified::refused(CredentialRefusal::Critical),
             Some(claims) => provider.rules.judge((&claims, parts.signed), &self.audiences, key.withdrawn.clone()),
-            None => Verified::refused(TokenRefusal::Malformed),
+            None => Verified::refused(CredentialRefusal::Malformed),
         };
         self.verified.insert(&hash, token.len(), verified.clone());
         verified.identity(clock.now_ms())

@@ -5,7 +5,7 @@ use std::{collections::HashMap, mem, sync::Arc};
 use parking_lot::Mutex;
 use ringhold_model::cluster::SecretHash;
 
-use crate::identity::{Grant, Identity, TokenRefusal};
+use crate::identity::{CredentialRefusal, Grant, Identity};
 
 /// The total length of the tokens in one generation of the cache, in bytes. Only their grants are kept, which are smaller.
 const GENERATION_BYTES_MAX: usize = 8 << 20;
@@ -17,14 +17,14 @@ const LEEWAY_S: f64 = 30.0;
 /// The grant and the validity period of a correctly signed token. The times are seconds since the Unix epoch.
 #[derive(Clone)]
 pub(super) struct Verified {
-    pub(super) grant: Result<Arc<Grant>, TokenRefusal>,
+    pub(super) grant: Result<Arc<Grant>, CredentialRefusal>,
     pub(super) starts_at_s: f64,
     pub(super) ends_at_s: f64,
 }
 
 impl Verified {
     /// Returns the result for a token that is refused at any time.
-    pub(super) const fn refused(refusal: TokenRefusal) -> Self {
+    pub(super) const fn refused(refusal: CredentialRefusal) -> Self {
         Self { grant: Err(refusal), starts_at_s: f64::NEG_INFINITY, ends_at_s: f64::INFINITY }
     }
 
@@ -32,8 +32,8 @@ impl Verified {
     pub(super) fn identity(self, now_ms: u64) -> Identity {
         let now_s = now_ms as f64 / 1_000.0;
         match self.grant {
-            _ if now_s >= self.ends_at_s => Identity::Refused(TokenRefusal::Expired),
-            _ if self.starts_at_s > now_s + LEEWAY_S => Identity::Refused(TokenRefusal::Early),
+            _ if now_s >= self.ends_at_s => Identity::Refused(CredentialRefusal::Expired),
+            _ if self.starts_at_s > now_s + LEEWAY_S => Identity::Refused(CredentialRefusal::Early),
             Ok(grant) => Identity::Holder(grant, Some((self.ends_at_s * 1_000.0) as u64), None),
             Err(refusal) => Identity::Refused(refusal),
         }
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn a_token_in_use_outlasts_any_number_of_others() {
         let (tokens, bytes) = (VerifiedTokens::default(), GENERATION_BYTES_MAX / 8);
-        let insert = |text: &str| tokens.insert(&hash(text), bytes, Verified::refused(TokenRefusal::Scope));
+        let insert = |text: &str| tokens.insert(&hash(text), bytes, Verified::refused(CredentialRefusal::Scope));
         insert("busy");
         for other in 0..100 {
             insert(&other.to_string());

@@ -140,8 +140,8 @@ function signIn() {
       await enter();
       if (session.who) return;
       session.credential = '';
-      // The router gives a reason only for a token.
-      const hasReason = session.refusal.startsWith('The token');
+      // The router gives no reason for a credential that it does not know.
+      const hasReason = /^The (token|API key's)/.test(session.refusal);
       show(part('.sign-in .fault'), hasReason ? session.refusal : 'This API key or token is not valid');
     } catch (reason) {
       show(part('.sign-in .fault'), told(reason));

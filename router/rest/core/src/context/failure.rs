@@ -2,7 +2,7 @@
 
 use ringhold_model::wire::Fault;
 use ringhold_router_core::{
-    cache::{Applied, Failure, Reason, TokenRefusal},
+    cache::{Applied, CredentialRefusal, Failure, Reason},
     usage::OutOfMemory,
 };
 
@@ -40,7 +40,7 @@ impl ApiState {
         let detail = match &failure.reason {
             Reason::Refused(fault) => return refusal(fault, failure.applied, kind),
             Reason::UnknownCaller => return ApiError::Unauthorized(UNAUTHENTICATED),
-            Reason::MisdirectedToken => return ApiError::Unauthorized(TokenRefusal::Audience.text()),
+            Reason::MisdirectedToken => return ApiError::Unauthorized(CredentialRefusal::Audience.text()),
             Reason::Forbidden(detail) => return ApiError::Forbidden(detail.clone()),
             Reason::RateLimited(limit_status) => return ApiError::RateLimited(*limit_status),
             Reason::TooManyOperations(limit) => return ApiError::TooManyOperations(*limit),

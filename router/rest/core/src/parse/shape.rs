@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use ringhold_model::key::is_namespace;
+use ringhold_model::{key::is_namespace, pattern::has_caret_class};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use utoipa::{
@@ -30,6 +30,8 @@ const BODY: Location<'static> = Location::BODY;
 
 /// The pattern of a non-empty string without control characters (Unicode category Cc).
 pub const PLAIN: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
+/// The pattern of a glob, which must not contain `[^`.
+pub const GLOB: &str = r"^([^\[]|\[+[^\[^])*\[*$";
 /// The pattern of a namespace name.
 pub const NAMESPACE: &str = "^[A-Za-z0-9._-]{1,64}$";
 /// The pattern of the flags of `notify-keyspace-events`.
@@ -238,6 +240,11 @@ fn fit(object: &Object, text: &str) -> Result<(), FieldFault> {
         Some(NODE_ID) if text.starts_with('0') || !text.bytes().all(|digit| digit.is_ascii_digit()) => {
             ("int_parsing", "The name should be the id of a node".into())
         }
+        Some(GLOB) if has_caret_class(text) => (
+            "string_pattern_mismatch",
+            "`[^` does not negate a class here; write `[!`, as in `v[!3]:*`. To match a `^`, put it later in the class"
+                .into(),
+        ),
         Some(form) if !has_form(text, form) => ("string_pattern_mismatch", format!("Input should match {form}")),
         _ => return Ok(()),
     };
@@ -250,7 +257,7 @@ fn has_form(text: &str, form: &str) -> bool {
     match form {
         PLAIN => !text.is_empty() && !text.chars().any(char::is_control),
         NAMESPACE => is_namespace(text),
-        NODE_ID => true,
+        GLOB | NODE_ID => true,
         NOTIFY_FLAGS => text.parse::<ringhold_model::events::NotifyFlags>().is_ok(),
         BYTES_32 => STANDARD.decode(text).is_ok_and(|bytes| bytes.len() == 32),
         _ => false,

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     cache::admission::{ClaimRules, Provider, key_set::KeySet, lanes::PAUSE, token::Tokens},
     clock::{ClusterClock, wall_ms},
-    identity::{Identity, TokenRefusal, secret},
+    identity::{CredentialRefusal, Identity, secret},
 };
 
 const GAP: Duration = Duration::from_secs(5);
@@ -61,7 +61,7 @@ fn trusting(keys: &[Value]) -> (Tokens, Arc<Provider>) {
 }
 
 /// Identifies a token as a request does, and returns the reason if it is refused.
-async fn identify(tokens: &Tokens, token: &str) -> Result<(), Option<TokenRefusal>> {
+async fn identify(tokens: &Tokens, token: &str) -> Result<(), Option<CredentialRefusal>> {
     let identity = match tokens.find(token, &secret::hash(token), wall_ms()) {
         Some(identity) => identity,
         None => tokens.find_at_provider(token, CLIENT, &ClusterClock::default()).await,
@@ -73,7 +73,7 @@ async fn identify(tokens: &Tokens, token: &str) -> Result<(), Option<TokenRefusa
     }
 }
 
-fn granted(rules: &ClaimRules, mut claims: Value) -> Result<(Scopes, Option<Vec<String>>), TokenRefusal> {
+fn granted(rules: &ClaimRules, mut claims: Value) -> Result<(Scopes, Option<Vec<String>>), CredentialRefusal> {
     (claims["iss"], claims["aud"], claims["exp"]) = (json!("idp"), json!("cache"), json!(u32::MAX));
     let verified = rules.judge((claims.as_object().unwrap(), ""), &["cache".into()], Arc::default());
     verified.grant.map(|grant| (grant.scopes, grant.namespaces.clone()))
@@ -107,7 +107,7 @@ fn only_the_configured_claims_grant_scopes() {
         (&both, with_roles(json!(["boss"])), Some(Scopes { admin: true, ..READ })),
     ] {
         let scopes = granted(rules, claims.clone()).map(|(scopes, _)| scopes);
-        assert_eq!(scopes, expected.ok_or(TokenRefusal::NoScope), "{claims}");
+        assert_eq!(scopes, expected.ok_or(CredentialRefusal::NoScope), "{claims}");
     }
 }
 
@@ -120,13 +120,13 @@ fn a_missing_or_malformed_claim_never_opens_all_namespaces() {
     };
     assert_eq!(namespaces(&named, "teams", json!(["a", "/b", "c"])), Ok(Some("a,c".into())));
     assert_eq!(namespaces(&named, "teams", json!("a")), Ok(Some("a".into())));
-    assert_eq!(namespaces(&named, "namespaces", json!(["a"])), Err(TokenRefusal::NoNamespace));
-    assert_eq!(namespaces(&named, "teams", Value::Null), Err(TokenRefusal::NoNamespace));
+    assert_eq!(namespaces(&named, "namespaces", json!(["a"])), Err(CredentialRefusal::NoNamespace));
+    assert_eq!(namespaces(&named, "teams", Value::Null), Err(CredentialRefusal::NoNamespace));
     assert_eq!(namespaces(&default, "teams", json!(["a"])), Ok(None));
     assert_eq!(namespaces(&default, "namespaces", json!(["a"])), Ok(Some("a".into())));
     for claim in [json!([]), json!(""), json!("*"), json!(7), json!(["a", 7]), json!({"a": true})] {
-        assert_eq!(namespaces(&named, "teams", claim.clone()), Err(TokenRefusal::NoNamespace), "{claim}");
-        assert_eq!(namespaces(&default, "namespaces", claim.clone()), Err(TokenRefusal::Namespaces), "{claim}");
+        assert_eq!(namespaces(&named, "teams", claim.clone()), Err(CredentialRefusal::NoNamespace), "{claim}");
+        assert_eq!(namespaces(&default, "namespaces", claim.clone()), Err(CredentialRefusal::Namespaces), "{claim}");
     }
 }
 
@@ -201,7 +201,7 @@ async fn forged_tokens_are_slowed_down_and_cached_ones_are_not() {
     let (results, ()) = tokio::join!(flood, meanwhile);
     let verified = results.iter().filter(|result| **result == Err(None)).count();
     assert!((2..=1 + TIMEOUT.div_duration_f64(PAUSE) as usize).contains(&verified), "{verified}");
-    assert!(results.contains(&Err(Some(TokenRefusal::Busy))) && !results.contains(&Ok(())));
+    assert!(results.contains(&Err(Some(CredentialRefusal::Busy))) && !results.contains(&Ok(())));
 }
 
 #[tokio::test(start_paused = true)]
@@ -219,7 +219,7 @@ async fn unknown_keys_cause_one_fetch_per_gap_whether_or_not_fetches_fail() {
             let end = Instant::now() + GAP * 10;
             while Instant::now() < end {
                 let refusal = identify(&tokens, &signer.token(Some("unknown"))).await.unwrap_err().unwrap();
-                assert!(refusal.is_retryable() || (refusal == TokenRefusal::UnknownKey && !down), "{refusal:?}");
+                assert!(refusal.is_retryable() || (refusal == CredentialRefusal::UnknownKey && !down), "{refusal:?}");
                 sleep(GAP / 10).await;
             }
             assert!((10..=12).contains(&fetches.get()), "{} fetches in ten gaps", fetches.get());
@@ -240,11 +240,11 @@ async fn a_key_is_unknown_only_after_a_fetch_that_began_after_its_token_was_seen
     let requests = async {
         sleep(GAP).await;
         let start = Instant::now();
-        assert_eq!(identify(&tokens, &stale).await, Err(Some(TokenRefusal::UnknownKey)));
+        assert_eq!(identify(&tokens, &stale).await, Err(Some(CredentialRefusal::UnknownKey)));
         sleep(GAP / 10).await;
         published.borrow_mut().push(new.jwk(Some("new")));
-        assert_eq!(identify(&tokens, &fresh).await, Err(Some(TokenRefusal::KeysPending)));
-        assert_eq!(identify(&tokens, &stale).await, Err(Some(TokenRefusal::UnknownKey)));
+        assert_eq!(identify(&tokens, &fresh).await, Err(Some(CredentialRefusal::KeysPending)));
+        assert_eq!(identify(&tokens, &stale).await, Err(Some(CredentialRefusal::UnknownKey)));
         assert_eq!(start.elapsed(), GAP / 10, "neither waits in vain");
         sleep(GAP - TIMEOUT).await;
         assert_eq!((identify(&tokens, &fresh).await, start.elapsed()), (Ok(()), GAP));
@@ -259,5 +259,5 @@ async fn a_key_is_unknown_only_after_a_fetch_that_began_after_its_token_was_seen
 async fn a_request_does_not_wait_for_a_silent_provider_beyond_its_timeout() {
     let ((tokens, _), start) = (trusting(&[]), Instant::now());
     let refusal = identify(&tokens, &Signer::new().token(Some("a"))).await;
-    assert_eq!((refusal, start.elapsed()), (Err(Some(TokenRefusal::KeysUnavailable)), TIMEOUT));
+    assert_eq!((refusal, start.elapsed()), (Err(Some(CredentialRefusal::KeysUnavailable)), TIMEOUT));
 }

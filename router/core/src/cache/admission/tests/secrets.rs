@@ -8,7 +8,7 @@ use ringhold_model::cluster::Scopes;
 
 use crate::{
     cache::admission::token::Tokens,
-    identity::{Grant, Identity, Secret, TokenRefusal, secret},
+    identity::{CredentialRefusal, Grant, Identity, Secret, secret},
 };
 
 const NOW_MS: u64 = 1_000_000_000;
@@ -74,7 +74,7 @@ fn a_token_for_another_audience_is_rejected() {
     }
     for broken in [r#"{"exp":2000000,"aud":7}"#, r#"{"exp":2000000,"aud":["cache",7]}"#] {
         let identity = found_for(ours, &signed("s", HEADER, broken));
-        assert!(matches!(identity, Some(Identity::Refused(TokenRefusal::Audience))), "{broken}");
+        assert!(matches!(identity, Some(Identity::Refused(CredentialRefusal::Audience))), "{broken}");
     }
 }
 
@@ -116,7 +116,7 @@ fn a_cached_token_still_expires() {
     let hash = secret::hash(&token);
     assert!(matches!(tokens.find(&token, &hash, NOW_MS), Some(Identity::Holder(..))));
     assert!(matches!(tokens.find(&token, &hash, NOW_MS + 999), Some(Identity::Holder(..))));
-    assert!(matches!(tokens.find(&token, &hash, NOW_MS + 1_000), Some(Identity::Refused(TokenRefusal::Expired))));
+    assert!(matches!(tokens.find(&token, &hash, NOW_MS + 1_000), Some(Identity::Refused(CredentialRefusal::Expired))));
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn a_token_that_came_too_early_is_accepted_later() {
     let tokens = Tokens::new([&Secret("s".into())], &[], None);
     let token = signed("s", r#"{"alg":"HS256","kid":7}"#, r#"{"exp": 2000000, "nbf": 1000031, "iss": 7}"#);
     let hash = secret::hash(&token);
-    assert!(matches!(tokens.find(&token, &hash, NOW_MS), Some(Identity::Refused(TokenRefusal::Early))));
+    assert!(matches!(tokens.find(&token, &hash, NOW_MS), Some(Identity::Refused(CredentialRefusal::Early))));
     assert!(matches!(tokens.find(&token, &hash, NOW_MS + 1_000), Some(Identity::Holder(..))));
 }
 

@@ -214,6 +214,11 @@ fn wanted_patterns() -> ArrayBuilder {
     bounds(about, schema::pattern().max_length(Some(256)))
 }
 
+fn saved_patterns() -> ArrayBuilder {
+    let about = "The key's patterns. A key with `[^` in one of them is restored, but refused when it is used.";
+    bounds(about, schema::text("A pattern.").min_length(Some(1)).max_length(Some(256)))
+}
+
 /// Returns the names of the granted scopes.
 pub(super) fn scope_words(scopes: Scopes) -> Vec<&'static str> {
     let all = [("read", scopes.read), ("write", scopes.write), ("admin", scopes.admin)];

@@ -15,7 +15,7 @@ use serde_json::json;
 use utoipa::ToSchema;
 
 use super::{
-    ADMIN, ApiKey, check_authentication_on, id_in, name, propose, scopes_of, wanted_namespaces, wanted_patterns,
+    ADMIN, ApiKey, check_authentication_on, id_in, name, propose, saved_patterns, scopes_of, wanted_namespaces,
     wanted_scopes,
 };
 use crate::endpoints::backup::{bytes_32, decode_32};
@@ -51,7 +51,7 @@ struct SavedKey {
     scopes: Vec<String>,
     #[schema(schema_with = wanted_namespaces)]
     namespaces: Option<Vec<String>>,
-    #[schema(schema_with = wanted_patterns)]
+    #[schema(schema_with = saved_patterns)]
     key_patterns: Option<Vec<String>>,
     /// The limit of requests per minute, across all routers; 0 means no limit. If omitted, `RATE_LIMIT_PER_MINUTE` applies.
     #[schema(maximum = 4_294_967_295_u64)]

@@ -27,9 +27,10 @@ pub fn key(limits: &Limits) -> ObjectBuilder {
 
 /// Returns the schema of a key pattern.
 pub fn pattern() -> ObjectBuilder {
-    text("An fnmatch glob over the whole key: `*`, `?`, `[seq]`, `[!seq]`; `*` also matches `/` and `:`.")
+    text("An fnmatch glob over the whole key: `*`, `?`, `[seq]`, `[!seq]`; `*` also matches `/` and `:`. `[^` is refused.")
         .min_length(Some(1))
         .max_length(Some(PATTERN_BYTES_MAX))
+        .pattern(Some(crate::parse::shape::GLOB))
         .examples(["user:*"])
 }
 
