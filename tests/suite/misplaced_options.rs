@@ -156,7 +156,13 @@ async fn every_write_accepts_nulls_other_types_defaults_and_other_fields() {
     for (name, value) in harmless.as_object().expect("an object") {
         responses.extend(tenant.misplace(name, value, &[Part::Query, Part::Body]).await);
     }
-    responses.iter().for_each(|(case, response)| assert_accepted(response, case));
+    for (case, response) in &responses {
+        let has_key_in_path = case.starts_with("raw ") || case.contains("/k with");
+        match has_key_in_path && case.ends_with("Query") && !case.contains(" _=") {
+            true => assert_eq!(response.status, 422, "{case}"),
+            false => assert_accepted(response, case),
+        }
+    }
     let keys = tenant.api.post("/api/cache/warm", &options()).await.ok();
     assert_eq!(keys["failed_count"], 0, "the keys of a map are no options");
 }
@@ -175,17 +181,17 @@ async fn an_option_may_repeat_what_the_request_or_the_configuration_says() {
         ("import", "", json!({"is_absent": true})),
         ("incr/k", "", json!({"isAbsent": true})),
         ("import", "on_conflict=skip", json!({"if_absent": true})),
-        ("incr/k", "keep_ttl=true", json!({"ttl": 60, "ttl_minutes": 5})),
-        ("touch/k", "ttl_minutes=5", json!({"ttl": 60, "expiry_date": "2040-01-01"})),
+        ("incr/k", "", json!({"ttl": 60, "ttl_minutes": 5})),
+        ("touch/k", "", json!({"ttl": 60, "expiry_date": "2040-01-01"})),
         ("op incr", "", json!({"ttl": 60, "ttl_minutes": 5})),
         ("warm", "ttl=60&ttl_minutes=5", json!({})),
-        ("raw", "ttl=0&ttl_minutes=5&stale_ttl=5&keep_kind=true&tag=a&tags=a", json!({})),
+        ("set", "ttl_minutes=5&stale_ttl=5", json!({"ttl": 0})),
     ] {
         assert_accepted(&tenant.write(route, query, fields).await, &format!("{route}?{query}"));
         tenant.api.delete("/api/cache/delete/k").await.ok();
     }
-    let put = tenant.api.request(Method::PUT, &format!("/api/cache/raw/{}/k?if_absent=true", tenant.namespace));
-    assert_accepted(&tenant.api.send(put.header("If-None-Match", "*").body("1")).await, "beside the header");
+    let set = tenant.api.request(Method::POST, "/api/cache/set?if_absent=true").json(&json!({"key": "k", "value": 1}));
+    assert_accepted(&tenant.api.send(set.header("If-None-Match", "*")).await, "beside the header");
 }
 
 #[tokio::test]
@@ -223,7 +229,8 @@ async fn every_read_in_a_namespace_refuses_another_one_and_ignores_the_options_o
         let with_body = api.request(Method::GET, &path).json(&json!({"namespace": "other"}));
         assert_refused(&api.send(with_body).await, "namespace", &path);
         // The event stream never ends, so only the status is read.
-        let request = api.request(Method::GET, &format!("{path}?{harmless}")).json(&json!({"limit": 1}));
+        let query = if path.ends_with("/absent") || path.ends_with("/k") { "" } else { &harmless };
+        let request = api.request(Method::GET, &format!("{path}?{query}")).json(&json!({"limit": 1}));
         assert_eq!(request.send().await.expect("a response").status(), 200, "{path}");
     }
     assert_refused(&api.post("/api/cache/get-batch?namespace=other", &json!(["k"])).await, "namespace", "a batch");
@@ -248,8 +255,6 @@ async fn a_listing_refuses_a_filter_that_it_lacks() {
     }
     for path in [
         "/api/cache/keys?pattern=a*&prefix=a",
-        "/api/cache/get/k?tag=a&pattern=a*",
-        "/api/cache/locate/k?backend=file",
         "/api/cache/analytics/backends?backend=file",
         "/metrics?namespace=other",
         "/console?namespace=other&pattern=a*",
@@ -282,4 +287,34 @@ async fn a_flood_of_tags_in_both_places_is_refused() {
     let (applied, misplaced) = ([vec!["a"; 32_000], vec!["b"]].concat(), vec!["b"; 32_000]);
     let item = json!({"key": "k", "value": 1, "metadata": {"tags": applied}, "tags": misplaced});
     assert_eq!(shared::api().post("/api/cache/set-batch", &json!(vec![item; 8])).await.ok()["successful_count"], 0);
+}
+
+#[tokio::test]
+async fn a_route_with_a_key_in_its_path_refuses_every_unknown_parameter_but_the_cache_buster() {
+    let Tenant { api, namespace } = Tenant::new();
+    let document = api.get("/openapi.json").await.ok();
+    let routes = document["paths"].as_object().expect("an object").iter().filter(|(path, _)| path.ends_with("{key}"));
+    let mut count = 0;
+    for (route, methods) in routes {
+        for (method, operation) in methods.as_object().expect("an object") {
+            let path = route.replace("{namespace}", &namespace).replace("{key}", &format!("page{count}"));
+            let send = async |query: &str| {
+                let request = api.request(method.to_uppercase().parse().unwrap(), &format!("{path}?{query}"));
+                let example = &operation["requestBody"]["content"]["application/json"]["example"];
+                api.send(if example.is_null() { request } else { request.json(example) }).await
+            };
+            for query in ["user=1", "user", "=1", "_=1&user=", "%FF=1"] {
+                let response = send(query).await;
+                assert_eq!(response.status, 422, "{method} {route}?{query}");
+                assert!(method == "head" || response.text.contains("%3F"), "{method} {route}: {}", response.text);
+            }
+            assert_eq!(api.value(&format!("page{count}")).await, None);
+            for query in ["", "_=1767323045", "&_"] {
+                let response = send(query).await;
+                assert!(matches!(response.status, 200 | 204 | 404), "{method} {route}?{query}: {}", response.text);
+            }
+            count += 1;
+        }
+    }
+    assert!(count >= 13, "{count}");
 }

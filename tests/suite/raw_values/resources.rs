@@ -80,7 +80,9 @@ async fn a_miss_is_not_booked_as_an_error() {
 async fn conditions_hold_for_every_method() {
     let store = Store::shared();
     let status = async |method, header, tag| store.call(method, "k", &[(header, tag)], b"").await.status;
-    assert_eq!(status(Method::GET, "If-Match", "*").await, 412);
+    for (method, expected) in [(Method::GET, 404), (Method::HEAD, 404), (Method::DELETE, 412)] {
+        assert_eq!(status(method, "If-Match", "*").await, expected, "RFC 9110, section 13.2.1");
+    }
     assert_eq!(status(Method::PUT, "If-None-Match", "*").await, 204);
     assert_eq!(status(Method::PUT, "If-None-Match", "*").await, 412);
     let (old, current) = (store.put("k", None, b"old").await, store.put("k", None, b"current").await);

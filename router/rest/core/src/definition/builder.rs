@@ -60,7 +60,8 @@ impl<A: IntoResponse, B: FromBody> EndpointBuilder<A, B> {
             })
         };
         let (is_strict, purpose) = (method != Method::GET, Purpose::of_route(path));
-        let validator = Validator { body: B::shape(), is_strict, purpose, ..Validator::default() };
+        let has_key_in_path = path.ends_with("{*key}");
+        let validator = Validator { body: B::shape(), is_strict, has_key_in_path, purpose, ..Validator::default() };
         Self::begin(method, path, permission, validator, Arc::new(run))
     }
 

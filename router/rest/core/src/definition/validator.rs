@@ -31,6 +31,8 @@ pub struct Validator {
     pub(super) is_body_optional: bool,
     /// Whether every unknown parameter or field is rejected.
     pub(super) is_strict: bool,
+    /// Whether the route's path ends with a cache key.
+    pub(super) has_key_in_path: bool,
     /// Selects the misplaced options that a lenient endpoint rejects.
     pub(super) purpose: Purpose,
 }
@@ -129,11 +131,9 @@ impl Validator {
 
     fn names<T>(&self, read: impl FnOnce(&Names<'_>) -> T) -> T {
         let (query, body) = (self.query.names(), self.body.names());
-        read(&if self.is_strict {
-            Names::strict(&query, &body)
-        } else {
-            Names::lenient(&query, &body).of(self.purpose)
-        })
+        let names =
+            if self.is_strict { Names::strict(&query, &body) } else { Names::lenient(&query, &body).of(self.purpose) };
+        read(&names.with_key_in_path(self.has_key_in_path))
     }
 
     fn names_within<T>(&self, api: &ApiState, head: &Parts, read: impl FnOnce(&Names<'_>) -> T) -> T {

@@ -6,6 +6,9 @@
 //! Endpoints that read or store are lenient, because clients send extra fields of their own. They reject only a
 //! misspelling of a known name, a known name in the wrong place, a common synonym, or an option of another endpoint. An
 //! option passes if ignoring it changes nothing.
+//!
+//! A route with a key in its path rejects every unknown query parameter, because it may be the rest of a key with an
+//! unescaped `?`. Ignoring it would make `profile?user=1` and `profile?user=2` the same item.
 
 use strsim::osa_distance;
 
@@ -26,6 +29,7 @@ pub struct Names<'n> {
     pub(crate) query: &'n [&'n str],
     pub(super) body: &'n [&'n str],
     is_strict: bool,
+    has_key_in_path: bool,
     pub(super) purpose: Purpose,
     pub(super) surroundings: Option<&'n Surroundings<'n>>,
 }
@@ -34,6 +38,8 @@ pub struct Names<'n> {
 pub(crate) const UNKNOWN_NAMES_MAX: usize = 20;
 /// The length to which names are truncated for matching and in error messages, in characters.
 pub(crate) const CHARS_MAX: usize = 64;
+/// The parameter with which libraries such as jQuery keep a response out of HTTP caches.
+const CACHE_BUSTER: &str = "_";
 /// When an unknown name is compared with a known one, one typo is tolerated per this many letters.
 const LETTERS_PER_TYPO: usize = 6;
 
@@ -88,12 +94,17 @@ impl<'n> Names<'n> {
 
     /// Creates the names of an endpoint that ignores unknown names, unless they resemble a known one.
     pub const fn lenient(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
-        Self { query, body, is_strict: false, purpose: Purpose::Other, surroundings: None }
+        Self { query, body, is_strict: false, has_key_in_path: false, purpose: Purpose::Other, surroundings: None }
     }
 
     /// Makes a lenient endpoint reject the misplaced options that matter for this purpose.
     pub(crate) const fn of(self, purpose: Purpose) -> Self {
         Self { purpose, ..self }
+    }
+
+    /// Marks the endpoint as one whose path ends with a cache key, if `is_so`.
+    pub(crate) const fn with_key_in_path(self, is_so: bool) -> Self {
+        Self { has_key_in_path: is_so, ..self }
     }
 
     /// Adds the request against which misplaced options are judged.
@@ -132,6 +143,17 @@ impl<'n> Names<'n> {
     pub(super) fn query_faults(&self, query: Option<&str>) -> Vec<FieldFault> {
         let mut unknown = Given::parameters(query);
         unknown.retain(|given| !self.query.contains(&&*given.name));
+        if self.has_key_in_path {
+            unknown.retain(|given| given.name != CACHE_BUSTER);
+            let fault = |given: &Given<'_>| {
+                let advice = || options::advice(self, &given.name).map(|advice| format!("; {advice}"));
+                let hint = self.hint(&given.name, &QUERY).or_else(advice);
+                let hint = hint.as_deref().unwrap_or("; if it is part of the key, write the key's `?` as %3F");
+                given.echoed_in(self.refusal(&given.name, &QUERY, hint))
+            };
+            return unknown.iter().take(UNKNOWN_NAMES_MAX).map(fault).collect();
+        }
+        unknown.retain(|given| !given.name.is_empty());
         self.judge(&unknown, &QUERY, (query, self.surroundings.map_or(&[], |around| around.body)))
     }
 

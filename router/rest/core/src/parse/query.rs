@@ -13,8 +13,10 @@ use crate::error::{ApiError, Location};
 pub(crate) use self::params::Params;
 pub(super) use self::params::decoded;
 
-/// The parameter names that `delete` and `delete-batch` accept.
-pub const DELETE: Names<'static> = Names::strict(&["backend"], &[]);
+/// The parameter names that `delete-batch` accepts.
+pub const DELETE_BATCH: Names<'static> = Names::strict(&["backend"], &[]);
+/// The parameter names that the deletion of one key accepts.
+pub const DELETE: Names<'static> = DELETE_BATCH.with_key_in_path(true);
 pub(crate) const FALSE_OR_TRUE: [&str; 2] = ["false", "true"];
 pub(crate) const QUERY: Location<'static> = Location { part: "query", index: None, name: None };
 

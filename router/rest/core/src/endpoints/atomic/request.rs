@@ -26,9 +26,9 @@ use crate::{
 const INCR_NAMES: [&str; 6] = ["by", "initial", "ttl", "backend", "strategy", "metadata"];
 const TOUCH_NAMES: [&str; 2] = ["ttl", "backend"];
 /// The parameter and field names that `incr` accepts.
-pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES).of(Purpose::Incr);
+pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES).of(Purpose::Incr).with_key_in_path(true);
 /// The parameter and field names that `touch` accepts.
-pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES).of(Purpose::Touch);
+pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES).of(Purpose::Touch).with_key_in_path(true);
 const BODY: Location<'static> = Location::BODY;
 
 /// A validated `incr` request.

@@ -89,7 +89,7 @@ pub(crate) async fn get_batch(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    let query = api.read_query(request.query, request.parsed).await?;
+    let query = api.read_query(request.query, &super::get::query::READ_BATCH, request.parsed).await?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());
@@ -125,7 +125,7 @@ pub(crate) async fn delete_batch(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    let backend = parse::query::backend_of(request.query, &parse::query::DELETE)?.backend;
+    let backend = parse::query::backend_of(request.query, &parse::query::DELETE_BATCH)?.backend;
     refuse_in_headers(request.parsed.conditions()?, |_| false, "a transaction deletes keys with `if_version`")?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;

@@ -14,17 +14,23 @@ use crate::{
     context::{parsed_headers::ParsedHeaders, state::ApiState},
     endpoints::set::request::SetRequest,
     error::{ApiError, CallKind},
+    parse::names::Names,
     respond::ItemResponse,
 };
 
 impl ApiState {
     /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist. Below
     /// level 7, it overrides `peek`.
-    pub(crate) async fn read_query(&self, query: Option<&str>, parsed: &ParsedHeaders) -> Result<ReadQuery, ApiError> {
+    pub(crate) async fn read_query(
+        &self,
+        query: Option<&str>,
+        names: &Names<'_>,
+        parsed: &ParsedHeaders,
+    ) -> Result<ReadQuery, ApiError> {
         if query.is_none() {
             return Ok(ReadQuery::default());
         }
-        let query = query::read_with(query, &query::READ.within(&parsed.surroundings(self, query)))?;
+        let query = query::read_with(query, &names.within(&parsed.surroundings(self, query)))?;
         let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
         let is_peek =
             query.is_peek && (!takes_stale || self.shared.view.load().state.level >= FeatureLevel::STALE_PEEKS);

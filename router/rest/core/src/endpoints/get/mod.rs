@@ -35,7 +35,7 @@ pub(crate) async fn get(
     mut request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let key = path_key(api, caller, request.path, GET_PATH)?;
-    let query = api.read_query(request.query, request.parsed).await?;
+    let query = api.read_query(request.query, &query::READ, request.parsed).await?;
     if !request.body.is_end_stream() {
         Box::pin(request.check_ignored_body(api, &query::READ)).await?;
     }

@@ -12,8 +12,10 @@ use crate::{
     },
 };
 
-/// The parameter names that `get` and `get-batch` accept.
-pub(super) const READ: Names<'static> =
+/// The parameter names that `get` accepts.
+pub(super) const READ: Names<'static> = READ_BATCH.with_key_in_path(true);
+/// The parameter names that `get-batch` accepts.
+pub(crate) const READ_BATCH: Names<'static> =
     Names::lenient(&["backend", "consistency", "peek", "lease", "wait", "early", "stale"], &[]).of(Purpose::Read);
 
 /// The parsed query parameters of `get` and `get-batch`.
@@ -58,7 +60,7 @@ pub enum Consistency {
     Strict,
 }
 
-/// Parses the query string of `get` and `get-batch`.
+/// Parses the query string of `get`.
 pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
     read_with(query, &READ)
 }

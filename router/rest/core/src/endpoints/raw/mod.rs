@@ -28,7 +28,7 @@ use ringhold_commands::Value;
 use ringhold_model::{
     FeatureLevel,
     value::Kind,
-    wire::{Action, Condition, Conflict, ItemRef, NewRecord},
+    wire::{Action, Condition, ItemRef, NewRecord},
 };
 use ringhold_router_core::cache::{Call, Caller, One, Outcome, Reads, wall_ms};
 
@@ -124,7 +124,7 @@ async fn read(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, Ap
         let sent_ms = wall_ms();
         let respond = |outcome: Outcome<'_>| match outcome {
             Outcome::Hit(item) => hit(&item, (when, is_head), sent_ms, &operation),
-            Outcome::Miss => miss(when).map(Some),
+            Outcome::Miss => Ok(Some(miss())),
             outcome => Err(api.unexpected(Some(outcome), CallKind::Read)),
         };
         if let Some(response) = operation.run(&api, target.call(&api)?, CallKind::Read, respond).await? {
@@ -169,22 +169,19 @@ fn hit(
     Ok(Some(response))
 }
 
-fn miss(when: &[Condition]) -> Result<Response, ApiError> {
-    if let Some(at) = Condition::first_unmet(when, None) {
-        return Err(ApiError::from_conflict(Conflict::Unmet { at, version: None }, when.len()));
-    }
+/// Returns the response to a miss, which takes precedence over a failed condition (RFC 9110, section 13.2.1).
+fn miss() -> Response {
     // `Cache-Status` tells a miss from the 404 of a proxy, or of a router that lacks the route.
     let mut response = ApiError::UnknownRoute.into_response();
     respond::put_cache_status(CacheStatus::Miss, response.headers_mut());
-    Ok(response)
+    response
 }
 
 /// Handles `PUT`. The path, the query and the headers are checked before the body is read.
 async fn store(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, ApiError> {
     let ((head, mut body), options) = (request.into_parts(), api.options());
     let target = Target::of(&api, &head)?;
-    let surroundings = target.parsed.surroundings(&api, head.uri.query());
-    let query = query::store(head.uri.query(), &options.limits, &surroundings)?;
+    let query = query::store(head.uri.query(), &options.limits)?;
     check_coding(&head.headers)?;
     if head.headers.contains_key(CONTENT_RANGE) {
         // Otherwise a resumed upload would replace the value with its end (RFC 9110, section 14.5).

@@ -14,16 +14,17 @@ use crate::{
     parse::{
         Limits, key, lifetime,
         names::Names,
-        options::{Purpose, Surroundings},
+        options::Purpose,
         query::{Params, QUERY},
         scalar,
     },
 };
 
 /// The parameter names that `GET` and `HEAD` accept.
-pub(super) const READ: Names<'static> = Names::lenient(&["backend"], &[]).of(Purpose::RawGet);
+pub(super) const READ: Names<'static> = Names::lenient(&["backend"], &[]).of(Purpose::RawGet).with_key_in_path(true);
 /// The parameter names that `PUT` accepts.
-const STORE: Names<'static> = Names::lenient(&["ttl", "tag", "backend", "strategy"], &[]).of(Purpose::RawPut);
+const STORE: Names<'static> =
+    Names::lenient(&["ttl", "tag", "backend", "strategy"], &[]).of(Purpose::RawPut).with_key_in_path(true);
 
 /// The parsed query parameters of `PUT`.
 pub(super) struct StoreQuery<'q> {
@@ -43,12 +44,8 @@ struct Metadata<'m> {
 }
 
 /// Parses the query string of `PUT`.
-pub(super) fn store<'q>(
-    query: Option<&'q str>,
-    limits: &Limits,
-    surroundings: &'q Surroundings<'q>,
-) -> Result<StoreQuery<'q>, ApiError> {
-    let mut params = Params::read_with_list(query, &STORE.within(surroundings), Some("tag"));
+pub(super) fn store<'q>(query: Option<&'q str>, limits: &Limits) -> Result<StoreQuery<'q>, ApiError> {
+    let mut params = Params::read_with_list(query, &STORE, Some("tag"));
     let tags = distinct_tags(params.take_all("tag")).map_err(|fault| params.faults.push(fault)).unwrap_or_default();
     let (ttl, backend) = (params.number("ttl", 0, limits.ttl_seconds).map_or(Ttl::Default, lifetime), params.backend());
     let strategy = params.take("strategy").map(|name| scalar::strategy(&name, &QUERY)).transpose();

@@ -61,8 +61,7 @@ impl<'a> Given<'a> {
             let (name, value) = pair.split_once('=').map_or((pair, None), |(name, value)| (name, Some(value)));
             Self { name: decoded(name), value: Written::Text(value.map(decoded)) }
         };
-        let all = query.unwrap_or_default().split('&').map(parameter);
-        all.filter(|given| !given.name.is_empty()).take(NAMES_MAX).collect()
+        query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()).take(NAMES_MAX).map(parameter).collect()
     }
 
     /// Makes an error echo the value.
@@ -72,6 +71,12 @@ impl<'a> Given<'a> {
             Written::Json(raw) => fault.with_raw(raw),
         }
     }
+}
+
+/// Says how to get the effect of the option `name`, if it is one that matters to the endpoint.
+pub(super) fn advice(names: &Names<'_>, name: &str) -> Option<&'static str> {
+    let kind = Row::of(name)?.kind;
+    names.purpose.depends_on(kind, names).then(|| names.purpose.advice(kind))
 }
 
 /// Returns the errors for the `unknown` names at `location` of a lenient endpoint. `items` is the JSON object, or the

@@ -45,8 +45,7 @@ impl Purpose {
         }
     }
 
-    /// Returns whether an option could change the outcome. Reads ignore the options of writes, because clients such as
-    /// build tools use one URL for both.
+    /// Returns whether an option could change the outcome. Those of writes do not matter to reads.
     pub(super) fn depends_on(self, kind: Kind, names: &Names<'_>) -> bool {
         let is_write = matches!(self, Self::Set | Self::Incr | Self::Touch | Self::Warm | Self::Import | Self::RawPut);
         match kind {
