@@ -1,13 +1,17 @@
 //! Tests the analytics endpoints, which report how the cache is used and what it holds.
 
+use std::collections::BTreeMap;
+
+use reqwest::Method;
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    resp::Client,
     wait,
 };
 use serde_json::{Value, json};
 
-use crate::{backup::Shell, shared};
+use crate::{backup::Shell, shared, small::with_files};
 
 async fn analytics(api: &Api, topic: &str) -> Value {
     let response = api.get(&format!("/api/cache/analytics/{topic}")).await;
@@ -48,7 +52,7 @@ async fn a_hot_key_is_found_with_its_count_within_the_bounds() {
     assert!(count > body["unlisted_max"].as_u64().unwrap());
     api.delete("/api/cache/delete/user:6").await.ok();
     let body = analytics(&api, "hot-keys").await;
-    assert!(body["hot_keys"].as_array().expect("a list").iter().all(|key| key["key"] != "user:6"), "{body}");
+    assert_eq!(body["hot_keys"][0]["key"], "user:6", "a key that is gone has still been hot");
     let unknown = analytics(&shared::api(), "hot-keys").await;
     assert_eq!(unknown["hot_keys"], json!([]), "tenants see nothing of each other");
 }
@@ -193,14 +197,73 @@ async fn what_a_dead_node_counted_is_missing_and_the_rest_says_so() {
     let writes: u64 = sum(&used.ok()["prefixes"], "writes");
     assert!((100..300).contains(&writes), "what two of three nodes counted: {writes}");
     assert_eq!(used.header("x-cache-coverage"), Some("2/3"));
-    // Until its takeover is complete, a new primary tracks accesses as a replica does. This write returns only after
-    // the takeover.
-    api.post("/api/cache/set", &json!({"key": "user:0", "value": 0})).await.ok();
-    for n in 0..30 {
-        api.strict_value(&format!("user:{}", n * 3)).await;
-        api.strict_value("user:0").await;
+}
+
+async fn hot_keys(api: &Api) -> BTreeMap<String, u64> {
+    let report = api.get("/api/cache/analytics/hot-keys").await.ok();
+    let count = |key: &Value| Some((key["key"].as_str()?.to_owned(), key["count"].as_u64()?));
+    report["hot_keys"].as_array().expect("a list").iter().filter_map(count).collect()
+}
+
+#[tokio::test]
+async fn keys_that_miss_or_are_refused_are_hot() {
+    for strategy in ["lru", "write_through"] {
+        let cluster = Cluster::start_with(with_files()).await;
+        let (api, mut redis) = (cluster.api(), Client::connect(cluster.redis_addresses()[0]).await);
+        api.patch("/api/cache/config", &json!({"strategy": strategy})).await.ok();
+        redis.pipeline("SET lock 1\nSET setnx 1\nSET rest 1").await;
+        redis.pipeline(&"GET missing\nSET lock 2 NX\nSETNX setnx 2\n".repeat(50)).await;
+        api.send(api.request(Method::PUT, "/api/namespaces/default/quota").json(&json!({"max_items": 3}))).await.ok();
+        for _ in 0..50 {
+            let refused = api.post("/api/cache/set", &json!({"key": "rest", "value": 2, "if_absent": true})).await;
+            assert_eq!(refused.status, 409);
+            api.post("/api/cache/touch/untouched", &json!({"ttl": 5})).await.ok();
+            api.post("/api/cache/set", &json!({"key": "over", "value": 1})).await.refused(507, "quota_exceeded");
+        }
+        let expected = [("lock", 51), ("missing", 50), ("over", 50), ("rest", 51), ("setnx", 51), ("untouched", 50)];
+        assert_eq!(hot_keys(&api).await, expected.map(|(key, count)| (key.to_owned(), count)).into(), "{strategy}");
     }
-    let hot = api.get("/api/cache/analytics/hot-keys?limit=1").await.ok();
-    let (key, count) = (&hot["hot_keys"][0]["key"], &hot["hot_keys"][0]["count"]);
-    assert!(key == "user:0" && count.as_u64() >= Some(25), "the new primaries count from their beginning: {hot}");
+}
+
+#[tokio::test]
+async fn a_new_primary_counts_the_reads_of_a_hot_key_without_a_write() {
+    let mut cluster = Cluster::start_with(Options::for_faults()).await;
+    let api = cluster.api();
+    api.set("sale", json!(1)).await;
+    let primary = async || api.get("/api/cache/locate/sale").await.ok()["primary"].as_u64();
+    let first = primary().await;
+    let number = (0..3).find(|number| first == Some(cluster.id(*number).0)).unwrap();
+    cluster.nodes[number].kill();
+    wait::until("another primary", async || primary().await.filter(|next| Some(*next) != first)).await;
+    for _ in 0..50 {
+        api.strict_value("sale").await;
+    }
+    let hot = hot_keys(&api).await;
+    assert!(hot.get("sale") >= Some(&50), "{hot:?}");
+}
+
+#[tokio::test]
+async fn the_uses_of_a_key_at_two_primaries_add_up() {
+    let cluster = Cluster::start_with(Options::for_faults()).await;
+    let api = cluster.api();
+    let read_all = async || {
+        for (number, reads) in (0..12).map(|number| (number, 40 - number)) {
+            api.post("/api/cache/get-batch?consistency=strict", &json!(vec![format!("k{number}"); reads])).await.ok();
+        }
+    };
+    api.set("other", json!(1)).await;
+    read_all().await;
+    let drained = api.get("/api/cache/locate/k0").await.ok()["primary"].clone();
+    api.post(&format!("/api/cluster/nodes/{drained}/drain"), &json!({})).await.ok();
+    cluster.settled().await;
+    read_all().await;
+    for limit in [1, 3, 12] {
+        let report = api.get(&format!("/api/cache/analytics/hot-keys?limit={limit}")).await.ok();
+        for (key, uses) in (0..12).map(|number| (format!("k{number}"), 2 * (40 - number))) {
+            let listed = report["hot_keys"].as_array().expect("a list").iter().find(|row| row["key"] == key);
+            let most = listed
+                .map_or(report["unlisted_max"].as_u64(), |row| Some(row["count"].as_u64()? + row["error"].as_u64()?));
+            assert!(most >= Some(uses), "{key} was used {uses} times: {report}");
+        }
+    }
 }

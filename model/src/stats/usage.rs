@@ -1,6 +1,6 @@
 //! Merges the nodes' usage counters of one namespace on one backend.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::rows;
 use crate::wire::{
@@ -47,11 +47,8 @@ impl Usage {
 }
 
 impl HotKeys {
-    /// Merges another node's hot keys.
-    ///
-    /// Only a range's current primary reports its keys, so a key is normally in only one of the lists. A key is in both
-    /// if its range moved between the two responses, and then its two counts and its two error margins are added.
-    /// `unlisted_max` becomes the larger of the two values.
+    /// Merges the hot keys of another node or shard that has counted other keys, so `unlisted_max` becomes the larger of the
+    /// two values. The counts and the errors of a key that is in both lists are added.
     pub fn add(&mut self, other: &Self) {
         let mut keys: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
         for key in self.keys.iter().chain(&other.keys) {
@@ -63,6 +60,22 @@ impl HotKeys {
         self.keys = ordered(merged.collect());
         self.window_ms = self.window_ms.max(other.window_ms);
         self.unlisted_max = self.unlisted_max.max(other.unlisted_max);
+    }
+
+    /// Merges the hot keys of a node that may have counted the same keys, as the successor of a primary has. A key that one
+    /// list lacks may have been used `unlisted_max` times there.
+    pub fn add_overlapping(&mut self, other: &Self) {
+        let widened = |own: &Self, rest: &Self| {
+            let known: BTreeSet<&str> = rest.keys.iter().map(|key| key.key.as_str()).collect();
+            let mut own = own.clone();
+            for key in own.keys.iter_mut().filter(|key| !known.contains(key.key.as_str())) {
+                key.error = key.error.saturating_add(rest.unlisted_max);
+            }
+            Self { unlisted_max: own.unlisted_max.saturating_add(rest.unlisted_max), ..own }
+        };
+        let other_widened = widened(other, self);
+        *self = widened(self, other);
+        self.add(&other_widened);
     }
 
     /// Keeps the `keys_max` most used keys, and raises `unlisted_max` to cover the keys that are dropped.

@@ -98,7 +98,9 @@ impl Engine {
         if !when.is_empty()
             && let Some(conflict) = unmet(when, slot, context.token(&self.shared, shard, op))
         {
-            return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Break);
+            return self
+                .finish_without_effect(context, shard, op, (id, OpResult::Conflict(conflict)), waits)
+                .map(Break);
         }
         Ok(Continue(existing))
     }

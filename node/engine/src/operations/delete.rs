@@ -38,7 +38,7 @@ impl Engine {
         let Some(at) = found else {
             shard.claims.end((context.info.number, op.hash), &mut Waiters::default(), None);
             shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
-            let outcome = self.finish_without_effect(&mut shard, op, (id, result), waits)?;
+            let outcome = self.finish_without_effect(context, &mut shard, op, (id, result), waits)?;
             shard.space(shared, context.info).count_delete(op.hash, op.key.as_bytes(), false, now.mono_ms);
             shared.sample_delete(op.hash, now.mono_ms);
             return Ok(outcome);

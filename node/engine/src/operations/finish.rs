@@ -72,12 +72,18 @@ impl Engine {
     /// the result is valid only if the lease still holds, and only once the key's earlier effects are committed.
     pub(crate) fn finish_without_effect(
         &self,
+        context: &RequestContext<'_>,
         shard: &mut Shard,
         op: &PointOp<'_>,
         (id, result): (OpId, OpResult),
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
-        self.remember_no_effect(shard, op, (id, result), waits).map(|copies| self.outcome(id, result, copies))
+        let copies = self.remember_no_effect(shard, op, (id, result), waits)?;
+        // A delete has a counter of its own, and a declined program is counted when the router runs it.
+        if !matches!(result, OpResult::Deleted { .. } | OpResult::Declined) {
+            shard.count_use(&self.shared, (context.info, op));
+        }
+        Ok(self.outcome(id, result, copies))
     }
 
     /// Like [`Engine::finish_without_effect`], for a caller that builds the outcome itself. Returns the number of

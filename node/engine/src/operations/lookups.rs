@@ -74,6 +74,28 @@ impl Engine {
 }
 
 impl Shard {
+    /// Counts a read that was served as by a replica. A new primary serves reads so until its takeover, which only a write
+    /// may start, and no other node counts them for the hot keys.
+    pub(super) fn count_replica_read(
+        &mut self,
+        shared: &Shared,
+        (info, op): (&SpaceInfo, &PointOp<'_>),
+        is_hit: bool,
+        now_ms: u64,
+    ) {
+        self.space(shared, info).count_replica_read(op.key.as_bytes(), is_hit, now_ms);
+        if self.parts[self.part_index(shared, op.hash)].range.is_primary() {
+            self.count_use(shared, (info, op));
+        }
+    }
+
+    /// Counts an operation for the hot keys only, such as a write that was refused.
+    pub(super) fn count_use(&mut self, shared: &Shared, (info, op): (&SpaceInfo, &PointOp<'_>)) {
+        if !info.is_removed() {
+            self.space(shared, info).key_stats.note_use(op.hash, op.key.as_bytes());
+        }
+    }
+
     /// Counts the lookups of an operation's key. The key may have been written since they were made.
     pub(super) fn count_lookups(
         &mut self,
@@ -94,7 +116,7 @@ impl Shard {
                 self.count_miss(shared, (info, hash), key, now_ms);
             }
             if !is_primary {
-                self.space(shared, info).count_replica_read(key, is_hit, now_ms);
+                self.count_replica_read(shared, (info, op), is_hit, now_ms);
                 continue;
             }
             self.space(shared, info).count_read(hash, key, is_hit, now_ms);

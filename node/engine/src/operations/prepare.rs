@@ -69,6 +69,10 @@ impl Engine {
         for _ in 0..ATTEMPTS_MAX {
             match self.prepare_one(context, op) {
                 Err(Fault::OverQuota(_)) if self.free_for_quota(context.now.mono_ms, &mut is_last) => {}
+                refused @ (Err(Fault::OverQuota(_)) | Ok(Prepared::Told(_))) => {
+                    self.shard_of(op.hash).lock().count_use(&self.shared, (context.info, op));
+                    return refused;
+                }
                 prepared => return prepared,
             }
         }

@@ -199,7 +199,7 @@ impl Engine {
         }
         if op.action.is_access() {
             if !is_counted_later(&op.action, found.map(|at| shard.slots.get(at).block())) {
-                shard.space(&self.shared, info).count_replica_read(op.key.as_bytes(), found.is_some(), now.mono_ms);
+                shard.count_replica_read(&self.shared, (info, op), found.is_some(), now.mono_ms);
                 if found.is_none() {
                     shard.count_miss(&self.shared, (info, op.hash), op.key.as_bytes(), now.mono_ms);
                 }

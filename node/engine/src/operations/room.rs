@@ -157,6 +157,9 @@ impl Engine {
             if matches!(attempted, Err(Fault::OverQuota(_))) && self.free_for_quota(now_ms, &mut is_last) {
                 continue;
             }
+            if matches!(attempted, Err(Fault::OverQuota(_))) {
+                self.shard_of(op.hash).lock().count_use(&self.shared, (context.info, op));
+            }
             let Shortfall { pool, short, charge, needs } = match attempted? {
                 Ok(outcome) => return Ok(outcome),
                 Err(shortfall) => shortfall,

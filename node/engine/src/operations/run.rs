@@ -13,6 +13,7 @@ use super::{
     check::{check_conditions, unmet},
     commit::ReadyToApply,
     context::{RequestContext, Waits},
+    lookups::Lookups,
     room::Shortfall,
     stage::Stage,
 };
@@ -123,12 +124,14 @@ impl Engine {
         let (staged, existing, replies) = match ran {
             Ok(Ok(ran)) => ran,
             Ok(Err(conflict)) => {
-                return self.finish_without_effect(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Ok);
+                return self
+                    .finish_without_effect(context, shard, op, (id, OpResult::Conflict(conflict)), waits)
+                    .map(Ok);
             }
             // The router will run the program itself. Remember that it was declined, so that a delayed first attempt
             // cannot run it here as well.
             Err(fault) if fault.is_declined() => {
-                return self.finish_without_effect(shard, op, (id, OpResult::Declined), waits).and(Err(fault));
+                return self.finish_without_effect(context, shard, op, (id, OpResult::Declined), waits).and(Err(fault));
             }
             Err(fault) => return Err(fault),
         };
@@ -140,6 +143,9 @@ impl Engine {
             }
         }
         shard.count_lookups(&self.shared, (context.info, op), context.lookups.get(), context.now.mono_ms);
+        if !has_written && context.lookups.get() == Lookups::NONE {
+            shard.count_use(&self.shared, (context.info, op));
+        }
         let result = OpResult::Ran { reply: self.keep_reply(context, id, &replies), has_written };
         self.apply_staged(context, shard, op, ReadyToApply { staged, existing, id, result }, waits)?;
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))

@@ -51,7 +51,7 @@ impl Engine {
             Continue(found) => found,
         };
         let Some(at) = found else {
-            return self.finish_without_effect(&mut shard, op, (id, OpResult::Missed), waits).map(Ok);
+            return self.finish_without_effect(context, &mut shard, op, (id, OpResult::Missed), waits).map(Ok);
         };
         let slot = shard.slots.get(at);
         if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.block().is_in_tiers()) {

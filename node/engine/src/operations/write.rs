@@ -106,7 +106,7 @@ impl Engine {
                 if matches!(result, OpResult::Missed) {
                     shard.claims.end((context.info.number, op.hash), &mut Default::default(), None);
                 }
-                return self.finish_without_effect(&mut shard, op, (id, result), waits).map(Ok);
+                return self.finish_without_effect(context, &mut shard, op, (id, result), waits).map(Ok);
             }
             Some(Decision::Delete(result)) => {
                 let at = existing.expect("its last member went");

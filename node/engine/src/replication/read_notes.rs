@@ -39,11 +39,18 @@ impl Engine {
         if let Some(kind) = kind.filter(|_| is_listed) {
             shard.sample_read(&self.shared, (info, note.hash), kind, live, now.mono_ms);
         }
+        if shard.parts[part].range.is_primary() && !matches!(note.read, NotedRead::Count(_)) {
+            let block = found.map(|at| shard.slots.get(at).block().clone());
+            let stats = &mut shard.space(&self.shared, info).key_stats;
+            match block {
+                Some(block) => stats.note_use(note.hash, block.key_bytes()),
+                None => stats.note_nameless_use(note.hash),
+            }
+        }
         let Some(at) = found else { return };
         let access_count = match note.read {
             NotedRead::Miss => return,
             NotedRead::Hit if is_listed => {
-                shard.space(&self.shared, info).key_stats.note_use(note.hash);
                 return shard.access_at_primary((info, part), at, self.shared.tick(), now.wall_ms);
             }
             NotedRead::Hit => shard.slots.get(at).access_count.saturating_add(1),

@@ -60,7 +60,7 @@ fn the_hottest_keys_are_found_with_their_counts_within_the_bounds() {
 }
 
 #[test]
-fn keys_that_are_gone_are_not_hot_and_a_clear_begins_anew() {
+fn keys_without_a_record_are_hot_too_and_a_clear_begins_anew() {
     let mut rig = Rig::new(unlimited());
     for key in ["a", "b"] {
         rig.put(key, b"1");
@@ -68,12 +68,27 @@ fn keys_that_are_gone_are_not_hot_and_a_clear_begins_anew() {
     }
     (0..70).for_each(|_| assert!(rig.get("missing").is_none()));
     let keys = |rig: &Rig| usage(rig).hot_keys.keys.into_iter().map(|key| (key.key, key.count)).collect::<Vec<_>>();
-    assert_eq!(keys(&rig), [("a".to_owned(), 51), ("b".to_owned(), 51)]);
     rig.delete("a");
-    assert_eq!(keys(&rig), [("b".to_owned(), 51)]);
+    assert_eq!(keys(&rig), [("missing".to_owned(), 70), ("a".to_owned(), 52), ("b".to_owned(), 51)]);
     rig.clear();
     rig.put("b", b"2");
     assert_eq!(keys(&rig), [("b".to_owned(), 1)]);
+}
+
+#[test]
+fn more_missing_keys_than_names_are_kept_for_stay_within_the_bounds() {
+    let rig = Rig::new(unlimited());
+    // The hottest keys come last, when all names are taken.
+    let uses = |rank: u64| if rank < 2_990 { 2 + rank % 7 } else { 400 };
+    for rank in 0..3_000 {
+        (0..uses(rank)).for_each(|_| assert!(rig.get(&format!("k{rank}")).is_none()));
+    }
+    let hot = usage(&rig).hot_keys;
+    for rank in 0..3_000 {
+        let listed = hot.keys.iter().find(|key| key.key == format!("k{rank}"));
+        assert!(uses(rank) <= listed.map_or(hot.unlisted_max, |key| key.at_most()), "k{rank}: {hot:?}");
+    }
+    assert!(hot.keys[..10].iter().all(|key| key.count > hot.unlisted_max), "{hot:?}");
 }
 
 #[test]

@@ -40,7 +40,7 @@ impl Engine {
             let (prefixes, other) = space.key_stats.prefixes();
             prefixes.for_each(|(prefix, keys)| rows.entry(prefix.map(str::to_owned)).or_default().add(keys));
             usage.prefixes.other.add(other);
-            let mut hot = self.hot_keys(&shard, space, now);
+            let mut hot = hot_keys(&shard, space);
             hot.truncate(hot_keys_max);
             usage.hot_keys.add(&hot);
         }
@@ -62,20 +62,20 @@ impl Engine {
         }
         causes
     }
+}
 
-    /// Returns a shard's most used keys that still exist, in the ranges that this node leads.
-    fn hot_keys(&self, shard: &Shard, space: &Space, now: Now) -> HotKeys {
-        let name = |hash: u64| {
-            let part = &shard.parts[shard.part_index(&self.shared, hash)];
-            let bucket = space.index.bucket_of(hash);
-            let mut slots = space.index.chain(&shard.slots, bucket).map(|at| shard.slots.get(at));
-            let slot = slots.find(|slot| slot.hash == hash && shard.is_live(slot, now.mono_ms))?;
-            part.range.is_primary().then(|| slot.block().key().to_owned())
-        };
-        let listed = space.key_stats.hot().into_iter().filter_map(|(hash, least, most)| {
-            (least > 0).then_some(())?;
-            Some(HotKey { key: name(hash)?, count: least, error: most - least })
-        });
-        HotKeys { window_ms: 0, keys: listed.collect(), unlisted_max: space.key_stats.unlisted_max() }
+/// Returns a shard's most used keys. One whose name is neither kept nor in a record counts as unlisted.
+fn hot_keys(shard: &Shard, space: &Space) -> HotKeys {
+    let stored = |hash: u64| {
+        let mut slots = space.index.chain(&shard.slots, space.index.bucket_of(hash)).map(|at| shard.slots.get(at));
+        slots.find(|slot| slot.hash == hash).map(|slot| slot.block().key())
+    };
+    let mut hot = HotKeys { unlisted_max: space.key_stats.unlisted_max(), ..HotKeys::default() };
+    for (hash, least, most) in space.key_stats.hot() {
+        match space.key_stats.key_of(hash).or_else(|| stored(hash)) {
+            Some(key) => hot.keys.push(HotKey { key: key.to_owned(), count: least, error: most - least }),
+            None => hot.unlisted_max = hot.unlisted_max.max(most),
+        }
     }
+    hot
 }

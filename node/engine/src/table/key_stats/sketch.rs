@@ -33,9 +33,9 @@ pub(crate) struct Sketch {
 }
 
 impl Sketch {
-    /// Counts one use of a key.
+    /// Counts one use of a key, and returns a lower bound on its uses.
     #[inline(always)]
-    pub(crate) fn note(&mut self, hash: u64) {
+    pub(crate) fn note(&mut self, hash: u64) -> u32 {
         let at = hash as usize & self.buckets.len().wrapping_sub(1);
         let Some(bucket) = self.buckets.get_mut(at) else { return self.begin(hash) };
         let floor = bucket.floor;
@@ -45,18 +45,19 @@ impl Sketch {
                 // is zero, so continue from the floor. The addition cannot wrap, because a sketch is replaced long
                 // before it has counted billions of uses.
                 *mark = (*mark).max(floor).wrapping_add(1);
-                return;
+                return mark.wrapping_sub(floor);
             }
         }
         if let Some(free) = bucket.marks.iter().position(|mark| *mark <= floor) {
             bucket.hashes[free] = hash;
             bucket.marks[free] = floor.wrapping_add(1);
-            return;
+            return 1;
         }
         bucket.floor = floor.wrapping_add(1);
         if floor & (SPLIT_FLOOR - 1) == 0 {
             self.grow(floor);
         }
+        0
     }
 
     /// Prefetches the bucket of a hash.
@@ -74,9 +75,9 @@ impl Sketch {
     }
 
     #[cold]
-    fn begin(&mut self, hash: u64) {
+    fn begin(&mut self, hash: u64) -> u32 {
         self.buckets.push(Bucket::default());
-        self.note(hash);
+        self.note(hash)
     }
 
     /// Doubles the number of buckets. Both halves of a bucket inherit its floor, and each keeps its own keys.
@@ -172,7 +173,7 @@ mod tests {
     fn the_hottest_keys_of_a_skewed_trace_are_listed_with_small_errors() {
         let trace = zipf(7, 20_000, 200_000, 0.99);
         let mut sketch = Sketch::default();
-        trace.iter().for_each(|hash| sketch.note(*hash));
+        trace.iter().for_each(|hash| _ = sketch.note(*hash));
         let mut ranked: Vec<_> = exact(&trace).into_iter().collect();
         ranked.sort_unstable_by_key(|(_, uses)| std::cmp::Reverse(*uses));
         let listed: Vec<u64> = sketch.hashes().collect();
@@ -192,7 +193,7 @@ mod tests {
         fn bounds_hold_against_exact_counts(seed in 1u64.., keys in 1usize..3_000, uses in 0usize..20_000, skew in 0.0f64..1.6) {
             let trace = zipf(seed, keys, uses, skew);
             let mut sketch = Sketch::default();
-            trace.iter().for_each(|hash| sketch.note(*hash));
+            trace.iter().for_each(|hash| _ = sketch.note(*hash));
             let unlisted = sketch.unlisted_max();
             let listed: Vec<u64> = sketch.hashes().collect();
             for (hash, uses) in exact(&trace) {

@@ -8,8 +8,8 @@ use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId,
     config::Backend,
     wire::{
-        Diagnosis, DiagnosisRequest, LargestKeysReply, LargestKeysRequest, Method, MissCause, MissCounts, WhyReply,
-        WhyRequest, decode,
+        ClusterEvent, Diagnosis, DiagnosisRequest, LargestKeysReply, LargestKeysRequest, Method, MissCause, MissCounts,
+        WhyReply, WhyRequest, decode,
     },
 };
 use ringhold_rpc::Deadline;
@@ -64,6 +64,13 @@ impl Findings {
             sums.earlier = (sums.earlier.0 + space.earlier.0, sums.earlier.1 + space.earlier.1);
         }
         all
+    }
+
+    /// Returns whether other nodes have taken over a node's ranges since this Unix time in milliseconds.
+    pub fn has_failover_since(&self, since_ms: u64) -> bool {
+        // A node records a repeated event only once in each minute.
+        let mut events = self.0.iter().flat_map(|(_, node)| &node.events);
+        events.any(|(at_ms, event)| matches!(event, ClusterEvent::Failover(_)) && at_ms / 60_000 >= since_ms / 60_000)
     }
 
     /// Returns the Unix time in milliseconds of each lost range's last loss.

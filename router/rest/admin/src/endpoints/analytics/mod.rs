@@ -19,7 +19,7 @@ use ringhold_model::{
     FeatureLevel, NamespaceId,
     config::Backend,
     key::NO_NAMESPACE,
-    wire::{AnalyticsRequest, SpaceStats, Survey, Usage},
+    wire::{AnalyticsRequest, DiagnosisRequest, HotKeys, SpaceStats, Survey, Usage},
 };
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts, require_any_node},
@@ -152,9 +152,18 @@ fn percent(part: u64, whole: u64) -> f64 {
 async fn hot_keys(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Covered<HotKeysResponse>, ApiError> {
     let limit = input.query.limit;
     let backend = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
-    let (mut usage, coverage) = used(&api, &input, backend, limit).await?;
-    usage.hot_keys.truncate(limit as usize);
-    Ok(Covered(HotKeysResponse::new(backend, limit, &usage.hot_keys), coverage_counts(&coverage)))
+    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
+    let (request, view) = (AnalyticsRequest { namespace, backend, hot_keys_max: limit }, api.shared.view.load_full());
+    let findings = api.cache.findings(DiagnosisRequest::default(), input.deadline);
+    let (nodes, findings) = join(api.cache.node_usage(&request, input.deadline), findings).await;
+    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let lists = || nodes.iter().filter_map(|(_, usage)| Some(&usage.as_ref()?.hot_keys));
+    let since_ms = wall_ms().saturating_sub(lists().map(|list| list.window_ms).max().unwrap_or_default());
+    let add = if findings.has_failover_since(since_ms) { HotKeys::add_overlapping } else { HotKeys::add };
+    let mut merged = HotKeys::default();
+    lists().for_each(|list| add(&mut merged, list));
+    merged.truncate(limit as usize);
+    Ok(Covered(HotKeysResponse::new(backend, limit, &merged), coverage_counts(&coverage)))
 }
 
 async fn access_patterns(
@@ -168,7 +177,7 @@ async fn access_patterns(
     // data.
     let now_ms = wall_ms();
     let history = api.cache.history(&request, input.deadline);
-    let (used, ends) = join(usage_of(&api, &input, namespace, backend, 0), history).await;
+    let (used, ends) = join(usage_of(&api, &input, namespace, backend), history).await;
     let (mut usage, coverage) = used?;
     usage.prefixes.truncate(input.query.limit as usize);
     let minutes = hour(&usage.minutes, &ends, coverage.ranges_total as u64, now_ms);
@@ -201,21 +210,11 @@ async fn backends(api: Arc<ApiState>, input: Input) -> Result<Covered<BackendsRe
         report
             .filter(|report| report.namespace == namespace && report.backend == backend)
             .for_each(|report| space.add(report));
-        let (usage, used) = usage_of(&api, &input, namespace, backend, 0).await?;
+        let (usage, used) = usage_of(&api, &input, namespace, backend).await?;
         coverage.join(&used);
         rows.push(BackendUse::new(api.backend_now(None) == backend, &space, &usage));
     }
     Ok(Covered(BackendsResponse::new(rows), coverage_counts(&coverage)))
-}
-
-async fn used<Q>(
-    api: &ApiState,
-    input: &Input<Nothing, Q>,
-    backend: Backend,
-    hot_keys_max: u32,
-) -> Result<(Usage, Coverage), ApiError> {
-    let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    usage_of(api, input, namespace, backend, hot_keys_max).await
 }
 
 async fn usage_of<Q>(
@@ -223,9 +222,8 @@ async fn usage_of<Q>(
     input: &Input<Nothing, Q>,
     namespace: NamespaceId,
     backend: Backend,
-    hot_keys_max: u32,
 ) -> Result<(Usage, Coverage), ApiError> {
-    let request = AnalyticsRequest { namespace, backend, hot_keys_max };
+    let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
     let view = api.shared.view.load_full();
     let nodes = api.cache.node_usage(&request, input.deadline).await;
     let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;

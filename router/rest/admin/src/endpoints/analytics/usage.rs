@@ -14,8 +14,8 @@ use super::{Merging, hour::UseInMinute, merging, percent};
 
 const HOT_KEYS: &[(&str, &str)] = &[
     ("hot_keys.count", "each key is counted at its range's primary only; of one that moved, sum"),
-    ("hot_keys.error", "as the counts: errors add"),
-    ("unlisted_max", "greatest of the nodes"),
+    ("hot_keys.error", "sum; after a failover, plus unlisted_max of the nodes that do not list the key"),
+    ("unlisted_max", "greatest of the nodes; after a failover, their sum"),
     ("window_seconds", "greatest of the nodes"),
 ];
 
@@ -39,7 +39,7 @@ const BACKENDS: &[(&str, &str)] = &[
     ("operations_per_second", "sum of the nodes' operations, divided by the time"),
 ];
 
-/// The most used keys that still exist, with the most used one first.
+/// The most used keys, including missing ones, with the most used one first.
 #[derive(Serialize, ToSchema)]
 pub(super) struct HotKeysResponse {
     #[schema(schema_with = schema::backend)]
@@ -61,7 +61,7 @@ pub(super) struct HotKeysResponse {
 struct HotKey {
     #[schema(schema_with = schema::cache_key)]
     key: String,
-    /// A lower bound on the number of reads and writes of the key in the window, as counted by its primary.
+    /// A lower bound on the number of reads and writes of the key in the window, including misses and refused writes.
     count: u64,
     /// The maximum error of `count`: the true number is between `count` and `count + error`.
     error: u64,
