@@ -27,6 +27,14 @@ const SLOW_COLUMNS: &[(&str, &str)] = &[
     ("key", "key"),
     ("script", "script"),
 ];
+const INVALIDATION_COLUMNS: &[(&str, &str)] = &[
+    ("at", "at"),
+    ("tags", "tags"),
+    ("pattern", "pattern"),
+    ("deleted_count", "removed"),
+    ("complete", "complete"),
+    ("caller", "caller"),
+];
 const RATE_COLUMNS: &[(&str, &str)] = &[
     ("requests_per_second", "requests/s"),
     ("errors_per_second", "errors/s"),
@@ -60,8 +68,13 @@ pub(super) async fn why(arguments: &WhyArgs, client: &Client) -> Result<(), Fail
             ["key_hash", "namespace", "backend", "range", "primary", "copies", "remembered_since"].contains(&name)
         };
         facts.0.extend(response.fields().0.into_iter().filter(|(name, value)| is_shown(name) && value.get() != "null"));
-        Ok(format!("{}\n{}", escaped(&response.message()), describe(&facts)))
-    })
+        let recent = match response.list("invalidations").unwrap_or_default() {
+            none if none.is_empty() => String::new(),
+            recent => format!("\n\nRecent invalidations in the namespace:\n{}", list_as(&recent, INVALIDATION_COLUMNS)),
+        };
+        Ok(format!("{}\n{}{recent}", escaped(&response.message()), describe(&facts)))
+    })?;
+    check_complete(&response, false)
 }
 
 pub(super) async fn slow_log(arguments: &SlowLogArgs, client: &Client) -> Result<(), Failure> {

@@ -10,7 +10,11 @@ use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use super::{TwoRouters, columns};
-use crate::small::{small, with_files};
+use crate::{
+    access::FIRST_KEY,
+    backup::{Shell, assert_says},
+    small::{small, with_files},
+};
 
 async fn why(api: &Api, key: &str) -> Value {
     api.get(&format!("/api/cache/why/{key}")).await.ok()
@@ -133,8 +137,10 @@ async fn the_cause_survives_the_death_of_the_primary() {
 async fn a_deletion_in_a_backend_is_attributed_too() {
     let cluster = Cluster::start_with(with_files()).await;
     let api = cluster.api();
-    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "file"})).await.ok();
-    assert_eq!(why(&api, "k?backend=file").await["item"]["size"], 1);
+    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "file", "metadata": {"tags": ["t"]}}))
+        .await
+        .ok();
+    assert_eq!(columns(&json!([why(&api, "k?backend=file").await["item"]]), &["size", "tags"]), json!([[1, ["t"]]]));
     api.delete("/api/cache/delete/k?backend=file").await.ok();
     assert_eq!(removal(&api, "k?backend=file", &["command"]).await, json!(["DELETE /api/cache/delete/"]));
     assert_eq!(removal(&api, "k", &["cause"]).await, json!(["unknown"]));
@@ -191,4 +197,32 @@ async fn concurrent_invalidations_each_keep_their_count_and_their_caller() {
             assert_eq!(removal(&site.admin, &format!("g{n}:0"), &["caller", "tags", "pattern"]).await, expected);
         }
     }
+}
+
+#[tokio::test]
+async fn a_misspelt_tag_is_found_in_one_step_through_any_router() {
+    let site = TwoRouters::start(1).await;
+    let (job, other) = (site.application("job", json!({})).await, site.application("other", json!({})).await);
+    let invalidate = async |api: &Api, body: Value| api.post("/api/cache/invalidate", &body).await.ok();
+    job.api.post("/api/cache/set", &json!({"key": "page", "value": 1, "metadata": {"tags": ["product:7"]}})).await.ok();
+    invalidate(&job.api, json!({"tags": ["prodcut:7"]})).await;
+    // Neither a busy application nor another tenant pushes it out.
+    let tenant = other.api.in_namespace("tenant");
+    for _ in 0..30 {
+        for api in [&other.api, &tenant] {
+            api.set("old:1", json!(1)).await;
+            api.post("/api/cache/clear?pattern=old:*", &json!({})).await.ok();
+        }
+        invalidate(&tenant, json!({"tags": ["nothing"]})).await;
+    }
+    let found = why(&site.admin, "page").await;
+    assert_eq!(found["item"]["tags"], json!(["product:7"]));
+    let rows = columns(&found["invalidations"], &["caller", "tags", "pattern", "deleted_count"]);
+    let (misspelt, rows) = (json!([job.name, ["prodcut:7"], null, 0]), rows.as_array().expect("a list"));
+    assert_eq!((rows.len(), &rows[0], &rows[19]), (20, &json!([other.name, [], "old:*", 1]), &misspelt));
+
+    let own = why(&job.api, "page").await;
+    assert_eq!(columns(&own["invalidations"], &["caller", "tags", "pattern", "deleted_count"]), json!([misspelt]));
+    let said = Shell::new().run(&job.api, &format!("--api-key {FIRST_KEY} why page"), 0).await;
+    assert_says(&said, &["product:7", "prodcut:7", "old:*"]);
 }

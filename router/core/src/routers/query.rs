@@ -1,6 +1,9 @@
 //! The queries that routers send each other, and one router's responses to them.
 
-use ringhold_model::wire::{WireError, encode};
+use ringhold_model::{
+    NamespaceId,
+    wire::{WireError, encode},
+};
 use ringhold_rpc::process_times;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +35,8 @@ pub(super) enum Query {
     Clients { filter: ClientFilter, count_max: u64 },
     /// The response is the number of connections that were closed.
     Disconnect { filter: ClientFilter },
+    /// The response is a list of [`Invalidation`](crate::usage::Invalidation).
+    Invalidations { namespace: NamespaceId },
 }
 
 /// The state of a router.
@@ -72,6 +77,7 @@ impl Query {
                 encode(&(total, clients))
             }
             Self::Disconnect { filter } => encode(&usage.clients.disconnect(filter)),
+            Self::Invalidations { namespace } => encode(&usage.invalidations(*namespace)),
         }
     }
 }

@@ -2,7 +2,10 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use ringhold_model::wire::{ProcessTimes, RouterIdentity};
+use ringhold_model::{
+    NamespaceId,
+    wire::{ProcessTimes, RouterIdentity},
+};
 use ringhold_rpc::Deadline;
 use serde::de::DeserializeOwned;
 
@@ -13,8 +16,8 @@ use super::{
 use crate::{
     identity::{ADMIN, Caller, Permission, Reach, Scope},
     usage::{
-        ClientFilter, ClientReport, CommandTotals, RateRow, SlowEntry, SlowLogPatch, SlowLogSettings,
-        oldest_of_busiest_caller,
+        ClientFilter, ClientReport, CommandTotals, Invalidation, RateRow, SlowEntry, SlowLogPatch, SlowLogSettings,
+        keep_recent, oldest_of_busiest_caller,
     },
 };
 
@@ -94,6 +97,29 @@ impl Routers<'_> {
                     merged.remove(oldest_of_busiest_caller(merged.iter().map(|(_, entry)| entry)));
                 }
             }
+            merged
+        })
+    }
+
+    /// Returns a namespace's recent invalidations, newest first. Callers that are not administrators see only their own.
+    pub async fn invalidations(
+        self,
+        caller: &Caller,
+        namespace: NamespaceId,
+        deadline: Deadline,
+    ) -> Merged<Vec<Invalidation>> {
+        // Tokens of one subject have one name, but one that is limited to patterns cannot have invalidated anything.
+        if caller.is_bound_to_keys() {
+            return Merged { value: Vec::new(), gaps: Vec::new() };
+        }
+        let is_admin = caller.check(Permission::Granted(Scope::Admin, Reach::Keys), None).is_ok();
+        let name = caller.payer().to_string();
+        self.responses::<Vec<Invalidation>>(&Query::Invalidations { namespace }, deadline).await.map(|all| {
+            let all = all.into_iter().flat_map(|(_, entries)| entries);
+            let mut merged: Vec<_> = all.filter(|entry| is_admin || entry.caller == name).collect();
+            merged.sort_by_key(|entry| entry.at_ms);
+            keep_recent(&mut merged);
+            merged.reverse();
             merged
         })
     }

@@ -18,6 +18,7 @@ use ringhold_rpc::{
 use super::{
     budget::Budget,
     clients::Clients,
+    invalidations::Invalidations,
     memory_queue::MemoryQueue,
     patience::Patience,
     slow_log::{SlowLogPatch, SlowLogSettings, SlowLogs},
@@ -47,6 +48,7 @@ pub struct Usage {
     pub clients: Clients,
     /// This lock may be taken under that of `accounts`, but not the other way round.
     pub(super) slow_logs: Mutex<SlowLogs>,
+    pub(super) invalidations: Mutex<Invalidations>,
 }
 
 /// A namespace. All names that do not exist count as one, so that inventing names gains a client nothing.
@@ -122,8 +124,19 @@ impl Usage {
     /// Creates the accounts of a router whose clients may make it hold `memory_bytes`. 0 means unlimited.
     pub fn new(view: ViewCell, memory_bytes: usize) -> Arc<Self> {
         let (budget, threads) = (Budget::new(memory_bytes), Threads::new(THREADS.0, THREADS.1));
-        let (overload, request_timeout, tenants, accounts, clients, slow_logs) = Default::default();
-        Arc::new(Self { view, budget, threads, overload, request_timeout, tenants, accounts, clients, slow_logs })
+        let (overload, request_timeout, tenants, accounts, clients, slow_logs, invalidations) = Default::default();
+        Arc::new(Self {
+            view,
+            budget,
+            threads,
+            overload,
+            request_timeout,
+            tenants,
+            accounts,
+            clients,
+            slow_logs,
+            invalidations,
+        })
     }
 
     /// Returns the router's overload figures.

@@ -14,11 +14,12 @@
 //! The meter also records the per-command traffic statistics, the slow log and the list of client connections.
 //!
 //! Reading order: `accounts` → `budget` → `reservation` → `meter` → `turns` → `patience` → `memory_queue` → `metrics`, and
-//! then `traffic` → `tally` → `requests` → `slow_log`, `clients` → `reports`.
+//! then `traffic` → `tally` → `requests` → `slow_log`, `invalidations`, `clients` → `reports`.
 
 mod accounts;
 mod budget;
 mod clients;
+mod invalidations;
 mod memory_queue;
 mod meter;
 mod metrics;
@@ -35,6 +36,8 @@ mod turns;
 
 pub use accounts::{Usage, Used};
 pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connection, Registration};
+pub use invalidations::Invalidation;
+pub(crate) use invalidations::keep_recent;
 pub(crate) use memory_queue::{has_room, try_hold};
 #[doc(hidden)]
 pub use memory_queue::{hold_ahead, hold_in_turn, release};

@@ -1,7 +1,8 @@
 //! `GET /api/cache/why/{key}`: describes an item, or explains why it is missing.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
+use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
     NamespaceId,
@@ -23,17 +24,20 @@ use ringhold_rest_core::{
     respond::splice::time,
 };
 use ringhold_router_core::cache::{Call, Caller, One, Outcome, Permission, Reach, Reads, Scope};
-use ringhold_router_core::connections::KeyHash;
+use ringhold_router_core::{connections::KeyHash, usage::Invalidation};
 use ringhold_rpc::Deadline;
 use serde::Serialize;
 use utoipa::{ToSchema, openapi::schema::ObjectBuilder};
 
-use super::{EXAMPLE_CALLER, present, require_upgraded};
+use super::{EXAMPLE_CALLER, gaps, present, require_upgraded};
+
+/// The timeout for the other routers' invalidations, which must not hold up the rest of the answer.
+const ROUTERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) fn definition(limits: &Limits) -> Endpoint {
     let about = "Describes the item, or says why it is missing. It does not count as a read. Each node remembers its recent removals \
         in a table of fixed size, and `remembered_since` says how far back that reaches for this key. Another caller's name, \
-        address, tags and pattern need the scope `admin`.";
+        address, tags, pattern and invalidations need the scope `admin`.";
     let actor = Actor {
         credential: EXAMPLE_CALLER.into(),
         address: [10, 0, 3, 7].into(),
@@ -83,6 +87,38 @@ struct Why {
     /// The time since which any removal of the key would be known. Null if the item exists or the namespace does not.
     #[schema(required, format = DateTime)]
     remembered_since: Option<String>,
+    /// Up to 20 recent invalidations and clears by pattern in the namespace, newest first. Those that removed nothing are
+    /// kept longer in a busy namespace. A router forgets its own when it stops.
+    #[schema(inline)]
+    invalidations: Vec<Recent>,
+    #[schema(schema_with = gaps)]
+    warnings: Vec<String>,
+}
+
+/// A removal by tag or pattern.
+#[derive(Serialize, ToSchema)]
+struct Recent {
+    #[schema(format = DateTime)]
+    at: String,
+    /// The API key or token, or without authentication the address.
+    caller: String,
+    /// The IP address of the client.
+    address: String,
+    /// The first tags.
+    tags: Vec<String>,
+    #[schema(required)]
+    pattern: Option<String>,
+    /// The number of items that it removed.
+    deleted_count: u64,
+    /// False if it failed before it had reached every range.
+    complete: bool,
+}
+
+impl From<Invalidation> for Recent {
+    fn from(Invalidation { at_ms, caller, address, tags, pattern, count, is_complete }: Invalidation) -> Self {
+        let (at, address) = (time(at_ms), address.to_string());
+        Self { at, caller, address, tags, pattern, deleted_count: count, complete: is_complete }
+    }
 }
 
 /// The item. Null if it is missing.
@@ -100,6 +136,8 @@ struct Present {
     /// The time of the last read. Null if the item has not been read.
     #[schema(required, format = DateTime)]
     accessed_at: Option<String>,
+    /// The tags by which it can be invalidated.
+    tags: Vec<String>,
 }
 
 /// The cause of the item's absence. Null if it exists.
@@ -137,7 +175,8 @@ fn cause() -> ObjectBuilder {
 
 impl Why {
     fn new(key: &str, namespace: &str, backend: Backend) -> Self {
-        let (message, range, primary, copies, item, removal, remembered_since) = Default::default();
+        let (message, range, primary, copies, item, removal, remembered_since, invalidations, warnings) =
+            Default::default();
         Self {
             key: key.into(),
             key_hash: KeyHash::of(&ringhold_model::key::key_bytes(key)).to_string(),
@@ -151,6 +190,8 @@ impl Why {
             item,
             removal,
             remembered_since,
+            invalidations,
+            warnings,
         }
     }
 
@@ -224,7 +265,10 @@ async fn why(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<
         return Ok(Success(why));
     };
     let call = Call { caller, namespace: name, reads: Reads::Strict, deadline };
-    why.item = describe(&api, call, &key, backend).await?;
+    let recent = api.routers().invalidations(caller, namespace, Deadline::after(ROUTERS_TIMEOUT).earlier(deadline));
+    let (item, recent) = join(describe(&api, call, &key, backend), recent).await;
+    (why.item, why.warnings) = (item?, recent.gaps);
+    why.invalidations = recent.value.into_iter().map(Recent::from).collect();
     let view = api.shared.view.load_full();
     let (hash, route) = (view.hash(namespace, &key), view.route(view.hash(namespace, &key)));
     (why.range, why.primary) = (Some(view.state.range_of(hash).0), route.primary.map(|node| node.0));
@@ -245,6 +289,7 @@ async fn describe(api: &ApiState, call: Call<'_>, key: &str, backend: Backend) -
             access_count: item.access_count,
             created_at: time(item.created_at_ms),
             accessed_at: (item.access_count > 0).then(|| time(item.accessed_at_ms)),
+            tags: parse::known_tags(item.metadata).into_iter().map(Into::into).collect(),
         })),
         Outcome::Failed(failure) => Err(failure),
         _ => Ok(None),

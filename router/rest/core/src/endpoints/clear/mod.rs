@@ -6,7 +6,9 @@ pub(super) mod preview;
 use std::{collections::HashSet, sync::Arc};
 
 use http::Method;
+use ringhold_model::NamespaceId;
 use ringhold_model::{config::Backend, key::TAGS_MAX};
+use ringhold_router_core::cache::FailedRemoval;
 use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Removal, Removed, Scope};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
@@ -151,6 +153,9 @@ async fn clear(api: Arc<ApiState>, input: Input<Nothing, ClearParams>) -> Result
             cache.remove_queued(Removal::new(namespace, &[backend], pattern, &[]), timeout).await
         }
     };
+    if let Some(namespace) = namespace.filter(|_| pattern.is_some()) {
+        note(&api, namespace, &removed);
+    }
     let removed = removed.map_err(|failed| api.deletion_error(&failed.failure, failed.count))?;
     let coverage = require_complete(&removed)?;
     let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
@@ -168,7 +173,12 @@ async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Co
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Write).await?;
     let backends: &[Backend] = if named.is_some() { named.as_slice() } else { Backend::ALL };
     let all = match namespace {
-        Some(namespace) => remove(&api, Removal::new(namespace, backends, pattern.as_deref(), &tags)).await?,
+        Some(namespace) => {
+            let removal = Removal::new(namespace, backends, pattern.as_deref(), &tags);
+            let removed = api.cache.remove_queued(removal, api.options().request_timeout).await;
+            note(&api, namespace, &removed);
+            removed.map_err(|failed| api.deletion_error(&failed.failure, failed.count))?
+        }
         None => api.cache.nothing_removed(),
     };
     let coverage = require_complete(&all)?;
@@ -179,9 +189,12 @@ async fn invalidate(api: Arc<ApiState>, input: Input<Invalidation>) -> Result<Co
     Ok(Covered(Invalidated { message, deleted_count, tags, pattern }, coverage))
 }
 
-async fn remove(api: &ApiState, removal: Removal) -> Result<Removed, ApiError> {
-    let removed = api.cache.remove_queued(removal, api.options().request_timeout).await;
-    removed.map_err(|failed| api.deletion_error(&failed.failure, failed.count))
+/// Records the outcome of a removal by tag or pattern, for `why`.
+fn note(api: &ApiState, namespace: NamespaceId, outcome: &Result<Removed, FailedRemoval>) {
+    match outcome {
+        Ok(removed) => api.shared.usage.note_invalidation(namespace, removed.count, removed.is_done),
+        Err(failed) => api.shared.usage.note_invalidation(namespace, failed.count, false),
+    }
 }
 
 /// Rejects an invalidation that has neither tags nor a pattern.
