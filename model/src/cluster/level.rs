@@ -113,6 +113,7 @@ impl Command {
             Self::Exclude { .. } => FeatureLevel::MEMBER_EXCLUSION,
             Self::NodeResume { .. } => FeatureLevel::WARM_RESTARTS,
             Self::Configure { purpose: Purpose::Post(..) | Purpose::Setting(..), .. } => FeatureLevel::COVERING_FIELDS,
+            Self::Configure { purpose: Purpose::ClusterSettings, .. } => FeatureLevel::AUDITED_SETTINGS,
             Self::Configure { edits, .. } => level_of_edits(edits),
             Self::Guarded { command, .. } => higher(FeatureLevel::GUARDED_COMMANDS, command.get().level()),
             Self::NoteStart { .. } => FeatureLevel::START_TOKENS,

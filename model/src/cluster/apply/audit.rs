@@ -5,7 +5,7 @@ use crate::{
         access::AccessCommand,
         audit::{AUDIT_TEXT_BYTES_MAX, AuditEntry, Caller, FieldChange},
         command::{Command, Outcome, Rejection},
-        configuration::{Difference, Guard, Purpose},
+        configuration::{Difference, Field, Guard, Purpose},
         state::{ClusterState, NodeState},
     },
     config::Backend,
@@ -81,6 +81,7 @@ impl Subject {
                     | Purpose::Setting(namespace, backend),
                 ..
             } => Self::Config(*namespace, *backend),
+            Command::Configure { purpose: Purpose::ClusterSettings, .. } => Self::Cluster,
             Command::Configure { .. } => Self::Configuration,
             Command::Clear { namespace, backend } => Self::Space(*namespace, *backend),
             Command::RemoveNamespace { namespace }
@@ -140,6 +141,7 @@ pub(super) fn action(command: &Command) -> &'static str {
         Command::Configure { purpose, .. } => match purpose {
             Purpose::Patch(..) | Purpose::Setting(..) => "config.change",
             Purpose::Post(..) => "config.replace",
+            Purpose::ClusterSettings => "settings.change",
             Purpose::Apply => "config.apply",
             Purpose::Rollback(_) => "config.rollback",
         },
@@ -250,14 +252,16 @@ fn node_fields(state: &ClusterState, id: NodeId) -> Fields {
 
 fn settings_fields(state: &ClusterState) -> Fields {
     let settings = &state.settings;
-    vec![
+    let mut fields = vec![
         ("replication_factor", settings.replication_factor.to_string()),
         ("min_in_sync", settings.min_in_sync.to_string()),
         ("moves_paused", settings.moves_paused.to_string()),
         ("fill_bytes_per_s", settings.fill_bytes_per_s.to_string()),
         ("rehome_after_s", settings.rehome_after_s.to_string()),
         ("reset_after_s", settings.reset_after_s.to_string()),
-    ]
+    ];
+    fields.extend(Field::mapped().map(|field| (field.name(), state.cluster_value(field).to_string())));
+    fields
 }
 
 /// Returns one change for each field whose value differs between `before` and `after`.

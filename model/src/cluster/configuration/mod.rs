@@ -89,6 +89,8 @@ pub enum Purpose {
     Post(NamespaceId, Backend),
     /// Like `Patch`, for a setting that was changed at a node.
     Setting(NamespaceId, Backend),
+    /// Some of the cluster's settings are changed.
+    ClusterSettings,
 }
 
 impl<N> Owner<N> {

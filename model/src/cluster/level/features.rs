@@ -279,4 +279,6 @@ impl FeatureLevel {
     pub const STATE_FORMAT_8: Self = Self::V8;
     /// The response to a shared fence also says whether the namespace uses `memory`.
     pub const MEMORY_USE: Self = Self::V8;
+    /// The audit log records a change of any of the cluster's settings as such.
+    pub const AUDITED_SETTINGS: Self = Self::V8;
 }

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use http::{Method, header::IF_MATCH};
-use ringhold_model::cluster::{ClusterState, Command, Field, Owner, Purpose, Section, SettingsPatch};
+use ringhold_model::{
+    FeatureLevel,
+    cluster::{ClusterState, Command, Field, Owner, Purpose, Section, SettingsPatch},
+};
 use ringhold_rest_core::{
     context::state::{ApiState, coverage_counts},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Success, Tagged},
@@ -81,11 +84,13 @@ impl ClusterSettingsPatch {
     }
 
     /// Returns the command that makes the changes, if there are any. It is one that every release knows, if that will do.
-    fn command(&self) -> Option<Command> {
+    fn command(&self, level: FeatureLevel) -> Option<Command> {
         let values: Vec<_> = Self::fields().filter_map(|field| Some((field, Some(self.given(field)?)))).collect();
         if values.iter().any(|(field, _)| field.is_mapped()) {
             let edits = vec![(Owner::Cluster, values)];
-            return Some(Command::Configure { edits, expected: None, purpose: Purpose::Apply, message: String::new() });
+            let purpose =
+                if level >= FeatureLevel::AUDITED_SETTINGS { Purpose::ClusterSettings } else { Purpose::Apply };
+            return Some(Command::Configure { edits, expected: None, purpose, message: String::new() });
         }
         (!values.is_empty()).then(|| Command::PatchSettings { patch: SettingsPatch::of(|field| self.given(field)) })
     }
@@ -96,11 +101,12 @@ async fn patch(
     api: Arc<ApiState>,
     input: Input<ClusterSettingsPatch>,
 ) -> Result<Tagged<Covered<SettingsChangeResponse>>, ApiError> {
-    let Some(command) = input.body.command() else {
+    let deadline = input.deadline;
+    // This waits for a new cluster to reach its feature level.
+    api.to_api_error(api.cache.supports(FeatureLevel::AUDITED_SETTINGS, deadline).await, CallKind::Write)?;
+    let Some(command) = input.body.command(api.shared.view.load().state.level) else {
         return Err(input.invalid_body("Give at least one setting to change"));
     };
-    let deadline = input.deadline;
-    api.await_view(deadline, CallKind::Write).await?;
     if input.head.headers.contains_key(IF_MATCH) {
         api.catch_up(CallKind::Write, deadline).await?;
     }
