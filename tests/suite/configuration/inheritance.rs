@@ -1,10 +1,11 @@
 //! Namespaces inherit the fields that they have not set.
 
+use reqwest::Method;
 use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::FeatureLevel;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{apply, export, in_memory, one_node, revisions};
+use super::{apply, config, export, in_memory, one_node, revisions};
 use crate::{
     backup::{Shell, assert_says, fill},
     small::with_files,
@@ -70,4 +71,41 @@ async fn before_all_nodes_are_upgraded_a_change_is_the_default_backends() {
     let refused = apply(&api, "namespaces: {new: {max_items: 5}}").await;
     assert_says(&refused.refused(409, "conflict")["detail"].to_string(), &["upgrade"]);
     assert!(cluster.state().namespace_id("new").is_none());
+}
+
+#[tokio::test]
+async fn a_configuration_that_is_read_and_sent_back_keeps_its_inheritance() {
+    let cluster = one_node().await;
+    let api = cluster.api();
+    for (round, method) in [Method::PATCH, Method::POST].into_iter().enumerate() {
+        let (name, max_memory) = (format!("shop-{round}"), (round + 1) << 30);
+        let shop = api.in_namespace(&name);
+        shop.patch("/api/cache/config", &json!({"max_items": 77})).await.ok();
+        let before = shop.get("/api/cache/config").await.ok();
+        let mut read = before["config"].clone();
+        let send =
+            async |body: &Value| shop.send(shop.request(method.clone(), "/api/cache/config").json(body)).await.ok();
+        assert_eq!(send(&read).await["sources"], before["sources"]);
+        read["default_ttl"] = json!(5);
+        send(&read).await;
+        api.patch("/api/cache/config", &json!({"max_memory": max_memory, "default_ttl": 60})).await.ok();
+        let after = config(&api, &name).await;
+        assert_eq!(json!([after["max_memory"], after["max_items"], after["default_ttl"]]), json!([max_memory, 77, 5]));
+        let pinned = send(&json!({"max_memory": max_memory})).await;
+        assert_eq!(pinned["sources"]["max_memory"], "own", "a field that is given alone is set, whatever its value");
+    }
+}
+
+#[tokio::test]
+async fn every_change_of_the_cluster_settings_is_audited_as_one() {
+    let cluster = one_node().await;
+    let api = cluster.api();
+    let mut all = api.get("/api/cluster/settings").await.ok()["settings"].take();
+    all["rehome_after_s"] = json!(80);
+    for (body, field) in [(all, "rehome_after_s"), (json!({"remove_after_s": 7_200}), "remove_after_s")] {
+        api.patch("/api/cluster/settings", &body).await.ok();
+        let entry = api.get("/api/audit").await.ok()["entries"][0].take();
+        assert_eq!((&entry["action"], entry["changes"].as_array().map(Vec::len)), (&json!("settings.change"), Some(1)));
+        assert_eq!(entry["changes"][0]["field"], field, "{entry}");
+    }
 }

@@ -1,5 +1,6 @@
 //! The endpoints that read and change the configuration of a namespace's backends.
 
+mod echo;
 mod remarks;
 pub mod response;
 
@@ -32,7 +33,10 @@ use serde_json::json;
 use utoipa::{PartialSchema, ToSchema};
 
 pub(super) use self::remarks::kept_values;
-use self::response::{ConfigBody, ConfigChangeResponse, ConfigResponse, Source, Sources, lfu_aging};
+use self::{
+    echo::without_echo,
+    response::{ConfigBody, ConfigChangeResponse, ConfigResponse, Source, Sources, lfu_aging},
+};
 use super::conditions::{Resource, is_in_config};
 
 /// The maximum of `max_memory` and `max_items`: 2^53 - 1, the largest integer that every JSON parser reads exactly.
@@ -62,7 +66,8 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
                 tag,
                 "Set the configuration",
                 "Sets the given fields and keeps the others. With `backend`, they become that backend's own. Without it, the \
-                 limits, the default TTL, compression and encryption cover all backends, and the others are those of `memory`.",
+                 limits, the default TTL, compression and encryption cover all backends, and the others are those of `memory`. \
+                 Of a request with all fields of `config`, only those that differ are set, so the others stay inherited.",
             )
             .if_match()
             .in_namespace()
@@ -76,7 +81,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
                 "Change fields of the configuration",
                 "Sets or unsets the given fields and keeps the others. With `backend`, they become that backend's own. Without it, \
                  the limits, the default TTL, compression and encryption cover all backends, and the others are those of the \
-                 default backend.",
+                 default backend. Of a request with all fields of `config`, only those that differ are set.",
             )
             .if_match()
             .in_namespace()
@@ -326,6 +331,7 @@ async fn change<B, Q>(
     purpose: Purpose,
 ) -> Changed {
     let (deadline, before) = (input.deadline, api.shared.view.load_full());
+    let values = &without_echo(&before.state, (namespace, backend), values, is_named);
     let edits = if is_named {
         backend_edits(namespace, backend, values)
     } else {
