@@ -169,7 +169,7 @@ impl Node {
             rss_bytes: Resident::now().total,
             latency_us: self.diagnostics.times.latency(),
             spaces: counts.spaces,
-            backends: self.tiering.stores.states(),
+            backends: self.tiering.stores.states(|store| self.tiering.needs(store)),
         })
     }
 

@@ -3,11 +3,15 @@
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
+    process::free_address,
     wait,
 };
+use ringhold_model::config::Backend;
+use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
 
 use crate::{
+    backup::{Shell, assert_says},
     shared,
     shown::{is_time, shown, shown_but},
 };
@@ -204,4 +208,34 @@ async fn the_usage_of_nodes_counts_replicas_and_all_namespaces() {
     })
     .await;
     assert!(sum(&body, "memory_usage") > 200.0 * 100.0, "{body}");
+}
+
+#[tokio::test]
+async fn a_backend_that_was_never_used_degrades_nothing_until_requests_depend_on_it() {
+    let absent = vec![free_address().to_string()];
+    let backends = Settings { memcached: absent, write_store: Backend::Memcached, ..Settings::default() };
+    let cluster = Cluster::start_with(Options { nodes: 1, backends, ..Options::default() }).await;
+    let (api, node) = (cluster.api(), Api::new(format!("http://{}", cluster.nodes[0].health)));
+    let is_needed =
+        async || node.get("/metrics").await.text.contains(r#"ringhold_backend_needed{backend="memcached"} 1"#);
+    let status = async |expected: &str| {
+        wait::until(&format!("the outage is noticed, and the cluster is {expected}"), async || {
+            let health = api.get("/health").await;
+            (health.text.contains("refused") && health.ok()["status"] == expected).then_some(())
+        })
+        .await;
+    };
+    assert_eq!(api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": "memcached"})).await.status, 503);
+    status("healthy").await;
+    assert!(!is_needed().await);
+    assert_says(&Shell::new().run(&api, "doctor", 0).await, &["memcached", "never used"]);
+    for (field, value) in [("default_backend", "memcached"), ("strategy", "write_through")] {
+        api.patch("/api/cache/config", &json!({field: value})).await.ok();
+        status("degraded").await;
+        assert!(is_needed().await);
+        api.patch("/api/cache/config", &json!({"unset": [field]})).await.ok();
+        status("healthy").await;
+    }
+    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "strategy": "write_behind"})).await.ok();
+    status("degraded").await;
 }

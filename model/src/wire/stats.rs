@@ -61,6 +61,11 @@ pub struct BackendState {
     pub trouble: Option<String>,
 }
 
+impl BackendState {
+    /// The beginning of the `trouble` of a backend on which no item and no request depends.
+    pub const UNNEEDED: &str = "it was never used, and ";
+}
+
 /// The statistics of one space (a namespace on a backend) on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpaceStats {

@@ -76,6 +76,11 @@ pub(super) fn register(registry: &mut Registry, tiering: &Tiering) {
         }
         registry.register(*name, *help, family);
     }
+    let needed = Family::<Label, Gauge>::default();
+    for store in tiering.stores.all() {
+        needed.get_or_create(&[("backend", store.backend().as_str())]).set(tiering.needs(store).into());
+    }
+    registry.register("ringhold_backend_needed", "0 while no item and no request depends on the backend", needed);
     if tiering.stores.local().next().is_some() {
         let help = "Items whose values wait in memory for this node's disk to take them";
         let unwritten = tiering.engine().map_or(0, Engine::unwritten_count);

@@ -1,13 +1,16 @@
 //! Records in the Raft log that a shared backend is in use, before its first row is written (rule C11).
 //!
 //! Until then the backend has no rows of this cluster, so a lost index is rebuilt without asking it. A server that is
-//! configured but has never run therefore fails no invalidation, listing or backup.
+//! configured but has never run therefore fails no invalidation, listing or backup, and raises no alarm.
 
 use ringhold_backends::{Error, Put, Row};
-use ringhold_model::cluster::{ClusterState, Command};
+use ringhold_model::{
+    cluster::{ClusterState, Command},
+    config::{Backend, CacheConfig},
+};
 use ringhold_rpc::Deadline;
 
-use super::{Store, Tiering};
+use super::{Store, Tiering, behind};
 
 impl Store {
     /// Returns whether this is a shared backend to which no node had written an item as of `state`.
@@ -17,6 +20,17 @@ impl Store {
 }
 
 impl Tiering {
+    /// Returns whether a store's outage matters: it has been used, ordinary writes go to it, or writes wait for it.
+    pub(crate) fn needs(&self, store: &Store) -> bool {
+        let state = self.base.control.state();
+        let leads_here = |backend| self.stores.get(backend).is_some_and(|own| own.backend() == store.backend());
+        let is_write_store = |config: &CacheConfig| config.strategy.is_in_tiers() && config.backend == Backend::Memory;
+        !store.is_unused(&state)
+            || state.default_backend == Some(store.backend())
+            || (leads_here(Backend::Memory) && state.configs.values().any(|record| is_write_store(&record.config)))
+            || behind::queues(self).iter().any(|queue| queue.waiting > 0 && leads_here(queue.backend))
+    }
+
     /// Writes the rows of items to a store that may be shared.
     pub(super) async fn put_items(&self, store: &Store, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
         if !rows.is_empty() && store.is_unused(&self.base.control.state()) {

@@ -321,11 +321,15 @@ impl Stores {
         Some(name)
     }
 
-    pub(crate) fn states(&self) -> Vec<BackendState> {
+    /// Returns the health of each backend. `is_needed` says whether the outage of a store matters.
+    pub(crate) fn states(&self, is_needed: impl Fn(&Store) -> bool) -> Vec<BackendState> {
         let state = |store: &Store| {
             let is_rebuilding =
                 store.is_rebuilding().then(|| "its index is being rebuilt after a restart of all nodes".into());
-            BackendState { backend: store.backend(), trouble: store.stats().problem().or(is_rebuilding) }
+            let trouble = store.stats().problem().or(is_rebuilding);
+            let marked =
+                |trouble| if is_needed(store) { trouble } else { format!("{}{trouble}", BackendState::UNNEEDED) };
+            BackendState { backend: store.backend(), trouble: trouble.map(marked) }
         };
         let journal = self.journal.as_ref().and_then(|journal| journal.stats().problem());
         let journal = journal.map(|trouble| BackendState {

@@ -10,7 +10,7 @@ use http::{HeaderValue, Method, StatusCode, header::CONTENT_TYPE, request::Parts
 use ringhold_model::{
     NodeId,
     config::Backend,
-    wire::{DiagnosisRequest, NodeStats},
+    wire::{BackendState, DiagnosisRequest, NodeStats},
 };
 use ringhold_rest_core::{
     context::{
@@ -181,7 +181,10 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let has_reasons = detailed.iter().any(|check| check.detail.contains(REFUSES_WRITES));
     let drop_note = news::drop_note(&findings);
     let shows_details = (has_reasons || drop_note.is_some()) && is_administrator(&api, &input.head).await;
-    checks.extend(if has_reasons && !shows_details { backends(&nodes, false) } else { detailed });
+    let backends = if has_reasons && !shows_details { backends(&nodes, false) } else { detailed };
+    let unneeded = backends.iter().filter(|check| check.ok && check.detail.contains(BackendState::UNNEEDED));
+    let unneeded: Vec<_> = unneeded.map(|check| format!("{}: {}", check.name, check.detail)).collect();
+    checks.extend(backends);
     let coverage = Cache::contributors_by(&view, &nodes);
     // A node that has lost its majority still reports its statistics, but serves no request.
     let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
@@ -209,6 +212,7 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
         true => news::named_drop_notes(&findings, &api.shared.view.load().state),
         false => drop_note.into_iter().collect(),
     };
+    notes.extend(unneeded);
     notes.extend(
         api.shared.view.replaced_nodes().iter().map(|node| format!("node {node} is down, and has been replaced")),
     );
@@ -290,7 +294,8 @@ fn without_state(api: &ApiState) -> String {
     }
 }
 
-/// Returns one check for each configured backend, listing the nodes that report an error for it.
+/// Returns one check for each configured backend, listing the nodes that report an error for it. The
+/// check of a backend that nothing needs passes all the same.
 fn backends(nodes: &[(NodeId, Option<NodeStats>)], with_reasons: bool) -> Vec<Check> {
     let shown = |trouble: &String| match trouble.split_once(REFUSES_WRITES).filter(|_| !with_reasons) {
         Some((subject, _)) => format!("{subject}{REFUSES_WRITES}an admin credential shows the reason"),
@@ -302,12 +307,14 @@ fn backends(nodes: &[(NodeId, Option<NodeStats>)], with_reasons: bool) -> Vec<Ch
     };
     let check = |backend: Backend| {
         states().any(|(_, state)| state.backend == backend).then_some(())?;
-        let troubles: Vec<String> = states()
-            .filter(|(_, state)| state.backend == backend)
-            .filter_map(|(node, state)| Some(format!("node {node}: {}", shown(state.trouble.as_ref()?))))
-            .collect();
-        let ok = troubles.is_empty();
-        let detail = if ok { "answers".to_owned() } else { troubles.join("; ") };
+        let troubles = states().filter(|(_, state)| state.backend == backend);
+        let mut troubles: Vec<_> = troubles.filter_map(|(node, state)| Some((node, state.trouble.as_ref()?))).collect();
+        let ok = troubles.iter().all(|(_, trouble)| trouble.starts_with(BackendState::UNNEEDED));
+        // For a backend that nothing needs, one node's report is enough.
+        troubles.truncate(if ok { 1 } else { usize::MAX });
+        let reports: Vec<_> =
+            troubles.iter().map(|(node, trouble)| format!("node {node}: {}", shown(trouble))).collect();
+        let detail = if reports.is_empty() { "answers".to_owned() } else { reports.join("; ") };
         Some(Check { name: backend.as_str(), ok, detail })
     };
     Backend::ALL.iter().copied().filter_map(check).collect()
