@@ -1,18 +1,20 @@
 # What somebody must act on; the jobs are those of prometheus.yml. Use one Prometheus per cluster: of two clusters, the leader of one would
-# hide that the other has none.
+# hide that the other has none. One fault raises one alert: a line with ALERTS silences a symptom while its cause is reported.
 
 groups:
   - name: ringhold
     rules:
       - alert: RingholdNodeDown
-        # Also a node that is no longer a target, because service discovery lost it with its container.
-        expr: up{job="ringhold-node"} == 0 or (max(ringhold_cluster_nodes) - count(up{job="ringhold-node"} == 1)) > 0
+        # The other nodes name a member even if service discovery has lost it with its container. Without a leader they cannot.
+        expr: >-
+          label_replace(max by (member, address) (ringhold_cluster_member_down == 1), "instance", "$1", "address", "(.*)")
+          or (up{job="ringhold-node"} == 0 unless on () ringhold_cluster_member_down == 1)
         for: 30s
         labels: {severity: warning}
         annotations:
           runbook: docs/operate/runbook.md#ringholdnodedown
           summary: A node is down
-          description: "{{ $labels.instance }} is down, or fewer nodes are scraped than there are members. Start it again; after rehome_after_s its copies are restored elsewhere."
+          description: "Node {{ with $labels.member }}{{ . }} {{ end }}at {{ $labels.instance }} is down or unreachable. Start it again; after rehome_after_s its replicas are rebuilt elsewhere."
 
       - alert: RingholdRouterDown
         expr: up{job="ringhold-router"} == 0
@@ -33,7 +35,10 @@ groups:
           description: The majority of the voters is gone. Nodes stop serving when their leases end.
 
       - alert: RingholdRangesUnderReplicated
-        expr: max(ringhold_cluster_under_replicated_ranges) > 0
+        # The replicas of a dead node have a quarter of an hour to be rebuilt.
+        expr: >-
+          max(ringhold_cluster_under_replicated_ranges) > 0
+          unless on () time() - ALERTS_FOR_STATE{alertname="RingholdNodeDown"} < 900
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -50,7 +55,7 @@ groups:
           description: Their items are gone. Expected only after a restart of all nodes.
 
       - alert: RingholdBackendDown
-        expr: max by (backend) (ringhold_backend_breaker_open) > 0
+        expr: max by (backend) (ringhold_backend_breaker_open unless ringhold_backend_needed == 0) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -59,7 +64,7 @@ groups:
           description: "At least one node skips {{ $labels.backend }} for now. Items there can be neither read nor written; everything else works."
 
       - alert: RingholdBackendRefusesWrites
-        expr: max by (backend) (ringhold_backend_refuses_writes) > 0
+        expr: max by (backend) (ringhold_backend_refuses_writes unless ringhold_backend_needed == 0) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -68,7 +73,10 @@ groups:
           description: "{{ $labels.backend }} is full, read-only or locked. `ringhold doctor` with an admin key shows the server's reason."
 
       - alert: RingholdWriteBehindLag
-        expr: max by (backend) (ringhold_write_behind_lag_seconds) > 30
+        # The label of items in memory is "memory", whichever backend stores them.
+        expr: >-
+          max by (backend) (ringhold_write_behind_lag_seconds) > 30
+          unless on () ALERTS{alertname=~"RingholdBackend.*"}
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -101,14 +109,18 @@ groups:
 
       - alert: RingholdMemoryNearLimit
         expr: >-
-          ringhold_node_records_size_bytes
-          / on (instance) (ringhold_node_max_memory_bytes{namespace="default", backend="memory"} > 0) > 0.95
+          label_replace(
+            ringhold_node_records_size_bytes / on (instance) (ringhold_node_max_memory_bytes{namespace="default", backend="memory"} > 0) > 0.95,
+            "limit", "max_memory", "", "")
+          or on (instance) label_replace(
+            ringhold_node_records / on (instance) (ringhold_node_max_items{namespace="default", backend="memory"} > 0) > 0.95,
+            "limit", "max_items", "", "")
         for: 5m
         labels: {severity: info}
         annotations:
           runbook: docs/operate/runbook.md#ringholdmemorynearlimit
           summary: A node is full
-          description: "{{ $labels.instance }} evicts items. If the hit rate falls, add nodes or raise max_memory."
+          description: "{{ $labels.instance }} evicts items. If the hit rate falls, add nodes or raise {{ $labels.limit }}."
 
       - alert: RingholdOverloaded
         expr: sum by (instance, limit) (rate(ringhold_shed_operations_total[1m])) > 1
@@ -123,6 +135,7 @@ groups:
         expr: >-
           sum(rate(ringhold_router_requests_total{status="5xx", route=~"/api/.*"}[1m]))
           / sum(rate(ringhold_router_requests_total{route=~"/api/.*"}[1m])) > 0.01
+          unless on () ALERTS{alertname=~"RingholdNoLeader|RingholdBackend.*"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -134,6 +147,7 @@ groups:
         expr: >-
           sum(rate(ringhold_router_redis_commands_total{result="error"}[1m]))
           / sum(rate(ringhold_router_redis_commands_total[1m])) > 0.1
+          unless on () ALERTS{alertname=~"RingholdNoLeader|RingholdBackend.*"}
         for: 5m
         labels: {severity: warning}
         annotations:

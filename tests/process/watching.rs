@@ -52,6 +52,15 @@ fn prometheus_takes_the_configuration_and_the_rules() {
     }
 }
 
+#[test]
+#[ignore = "needs prometheus: cargo test-slow --test process -- --include-ignored watching"]
+fn one_fault_raises_one_alert_that_names_it() {
+    let cases = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/process/alert_cases.yml");
+    let output = Command::new("promtool").args(["test", "rules"]).arg(cases).output();
+    let output = output.expect("promtool is installed (Debian: prometheus)");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}
+
 #[tokio::test]
 #[ignore = "needs prometheus: cargo test-slow --test process -- --include-ignored watching"]
 async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
@@ -217,7 +226,8 @@ fn alerts() -> BTreeSet<String> {
     rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).map(str::to_owned).collect()
 }
 
-/// A Prometheus server that scrapes every second and evaluates the alert rules with their `for` delays cut to 1 s.
+/// A Prometheus server that scrapes every second and evaluates the alert rules with their `for` delays cut to 1 s. No
+/// alert silences another, because the test lets its faults pile up.
 struct Prometheus {
     _process: Killed,
     api: Api,
@@ -230,7 +240,7 @@ impl Prometheus {
         let rules = std::fs::read_to_string(deploy("prometheus/alerts.yml")).expect("the rules are there");
         let impatient =
             |line: &str| if line.trim().starts_with("for: ") { "        for: 1s".into() } else { line.to_owned() };
-        let rules = rules.lines().map(impatient).collect::<Vec<_>>().join("\n");
+        let rules = rules.lines().filter(|line| !line.contains("ALERTS")).map(impatient).collect::<Vec<_>>().join("\n");
         std::fs::write(folder.join("alerts.yml"), rules).expect("the file can be written");
         let nodes: Vec<_> = fleet.members.iter().map(|member| member.health.to_string()).collect();
         let routers: Vec<_> = fleet.routers().iter().map(|router| router.address().to_string()).collect();

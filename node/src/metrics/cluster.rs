@@ -36,6 +36,9 @@ pub(super) fn register(
     gauge(registry, "ringhold_raft_learners", "Members that follow without a vote", status.learners.len() as u64);
     let members = state.nodes.values().filter(|node| node.state != NodeState::Gone).count();
     gauge(registry, "ringhold_cluster_nodes", "Nodes that were not removed, down ones included", members as u64);
+    if let Some(holders) = holders {
+        register_members(registry, state, holders);
+    }
     let replicas = ReplicaCounts::of(state, holders);
     for (name, help, count) in [
         ("ringhold_cluster_ranges", "Ranges of the hash space", state.ranges.len()),
@@ -58,6 +61,21 @@ pub(super) fn register(
     }
 }
 
+/// Registers which members are down. That lets an alert name a node which service discovery has lost.
+fn register_members(registry: &mut Registry, state: &ClusterState, holders: &BTreeSet<NodeId>) {
+    let family = Family::<[(&'static str, String); 2], Gauge>::default();
+    for (id, node) in state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone) {
+        let labels = [("member", id.to_string()), ("address", label_value(&node.addresses.health))];
+        family.get_or_create(&labels).set((!holders.contains(id)).into());
+    }
+    registry.register("ringhold_cluster_member_down", "1 while a member holds no lease", family);
+}
+
+/// Escapes a label's value, which the encoder does not do.
+fn label_value(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
 /// Registers what the cluster would lack after the loss of each zone. The size of the cluster's data is estimated from
 /// this node's own ranges.
 pub(super) fn register_zones(registry: &mut Registry, base: &Base, holders: Option<&BTreeSet<NodeId>>) {
@@ -68,8 +86,7 @@ pub(super) fn register_zones(registry: &mut Registry, base: &Base, holders: Opti
     let is_living = |node| holders.is_none_or(|holders| holders.contains(&node));
     let family = Family::<[(&'static str, String); 2], Gauge>::default();
     for (zone, shortfalls) in state.zone_shortfalls(&status.voters, is_living, Sample { ranges, items, bytes }) {
-        // The encoder does not escape label values.
-        let zone = zone.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let zone = label_value(zone);
         for lack in Lack::ALL {
             let labels = [("lost_zone", zone.clone()), ("lack", lack.as_str().to_owned())];
             family.get_or_create(&labels).set(shortfalls.iter().any(|shortfall| shortfall.lack == lack).into());
