@@ -1,13 +1,15 @@
 //! The REST client that the command-line commands use.
 //!
-//! Reading order: this file → `response` → `explain` (error messages) → `retry` → `tls`.
+//! Reading order: this file → `origin` → `response` → `unverified` → `explain` (error messages) → `retry` → `tls`.
 
 mod explain;
+mod origin;
 mod response;
 mod retry;
 mod tls;
+mod unverified;
 
-use std::{net::SocketAddr, pin::pin, time::Duration};
+use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{
@@ -16,12 +18,15 @@ use reqwest::{
 };
 use ringhold_router::Secret;
 use serde_json::{Value, json};
+use tokio::sync::OnceCell;
 
 pub(crate) use self::{
     explain::{http_error, reason, root_cause, without_password},
+    origin::{JSON, NDJSON, SendError, has_health_checks, has_request_id},
     response::{ApiResponse, gap},
     retry::{AttemptError, Retrying},
     tls::{handshake_failure, health_client, http_client, local_settings},
+    unverified::{Unverified, foreign},
 };
 use crate::{
     cli::{Global, Output},
@@ -37,6 +42,8 @@ pub(crate) struct Client {
     namespace: Option<String>,
     /// The API key header, marked as sensitive so that it never appears in debug output.
     api_key: Option<HeaderValue>,
+    /// Whether requests reach a router, once that had to be asked. The clones of a client share it.
+    reaches_router: Arc<OnceCell<bool>>,
     /// The timeout for a response.
     pub(crate) timeout: Duration,
     /// The format in which responses are printed.
@@ -54,7 +61,7 @@ impl Client {
         // An empty `CACHE_API_KEY` is treated as unset.
         let api_key = global.api_key.as_ref().filter(|key| !key.0.is_empty()).map(header).transpose()?;
         let (base, namespace, output) = (global.url.clone(), global.namespace.clone(), global.output);
-        Ok(Self { http, base, namespace, api_key, timeout, output })
+        Ok(Self { http, base, namespace, api_key, reaches_router: Arc::default(), timeout, output })
     }
 
     /// Returns the namespace that `--namespace` names.
@@ -133,39 +140,23 @@ impl Client {
 
     /// Like [`Self::call_if_known`], for a request with a body.
     pub(crate) async fn send_if_known(&self, request: RequestBuilder) -> Result<Option<ApiResponse>, Failure> {
-        self.send_unless(request, |status, _| status == StatusCode::NOT_FOUND).await
-    }
-
-    async fn send_unless(
-        &self,
-        request: RequestBuilder,
-        is_absent: fn(StatusCode, &str) -> bool,
-    ) -> Result<Option<ApiResponse>, Failure> {
-        let response = request.timeout(self.timeout).send().await.map_err(|error| self.explain(&error))?;
-        let status = response.status();
-        let text = response.text().await.map_err(|error| self.explain(&error))?;
-        match status.is_success() {
-            true => ApiResponse::new(text).map(Some),
-            false if is_absent(status, &text) => Ok(None),
-            false => Err(explain::http_error(status, &text)),
+        match self.open(request.timeout(self.timeout), &[JSON]).await {
+            Err(SendError::Rejected(error)) if error.status == StatusCode::NOT_FOUND && error.is_from_router() => {
+                Ok(None)
+            }
+            opened => self.read(opened?).await.map(Some),
         }
     }
 
     /// Like [`Self::call`], with a JSON body.
     pub(crate) async fn call_with(&self, method: Method, path: &Path, body: String) -> Result<ApiResponse, Failure> {
-        let request = self.request(method, path).header(CONTENT_TYPE, "application/json").body(body);
+        let request = self.request(method, path).header(CONTENT_TYPE, JSON).body(body);
         self.send_and_read(request.timeout(self.timeout)).await
     }
 
-    /// Sends a request and returns the response for streaming. An HTTP error status becomes a [`Failure`].
-    pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, Failure> {
-        let response = request.send().await.map_err(|error| explain::transport(&error, &self.base))?;
-        if response.status().is_success() {
-            return Ok(response);
-        }
-        let status = response.status();
-        let body = response.text().await.unwrap_or_default();
-        Err(explain::http_error(status, &body))
+    /// Like [`Self::open`], but the timeout bounds only the wait for the start of the response.
+    pub(crate) async fn open_stream(&self, request: RequestBuilder, media_types: &[&str]) -> Result<Response, Failure> {
+        self.with_stall_timeout(|| 0, async { Ok(self.open(request, media_types).await?) }).await
     }
 
     /// Awaits a long `call`, and times out only if `progress` does not change for a whole timeout period. reqwest's own
@@ -213,9 +204,12 @@ impl Client {
 
     /// Sends a request and reads the whole response, without adding a timeout.
     pub(crate) async fn send_and_read(&self, request: RequestBuilder) -> Result<ApiResponse, Failure> {
-        let response = self.open(request).await?;
-        let text = response.text().await.map_err(|error| self.explain(&error))?;
-        ApiResponse::new(text)
+        self.read(self.open(request, &[JSON]).await?).await
+    }
+
+    /// Reads the whole body of a successful response.
+    pub(crate) async fn read(&self, response: Response) -> Result<ApiResponse, Failure> {
+        ApiResponse::new(response.text().await.map_err(|error| self.explain(&error))?)
     }
 }
 

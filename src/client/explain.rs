@@ -7,9 +7,6 @@ use serde_json::value::RawValue;
 use super::tls::handshake_failure;
 use crate::{failure::Failure, fields::Fields, output::cell};
 
-/// The maximum number of characters shown of an error body that does not come from a router.
-const FOREIGN_CHARS_MAX: usize = 200;
-
 /// The cause that is shown when a request in plain HTTP has reached a TLS port.
 const MAY_USE_TLS: &str = "it may use TLS; try https:// instead of http://";
 
@@ -19,7 +16,10 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     Failure::Failed(if let Some(cause) = handshake_failure(error) {
         anyhow!("the TLS connection to {base} failed: {cause}")
     } else if error.is_connect() && !error.is_timeout() {
-        anyhow!("cannot reach {base} ({cause}); is a router running? --url or RINGHOLD_URL names another address")
+        let advice = "is a router running? --url or RINGHOLD_URL names another address";
+        anyhow!("cannot reach {base} ({cause}); {advice}{}", ignored_proxy(&base))
+    } else if error.is_connect() {
+        anyhow!("cannot connect to {base} in time; it may be overloaded, or behind a firewall{}", ignored_proxy(&base))
     } else if error.is_timeout() {
         return timed_out(&base);
     } else if cause == MAY_USE_TLS {
@@ -30,6 +30,14 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
         let advice = if is_plain { ", and if that port uses TLS, with an https:// URL in --url" } else { "" };
         anyhow!("the connection to {base} broke ({cause}), so the request's outcome is unknown; try again{advice}")
     })
+}
+
+/// Returns a remark if the environment names a forward proxy for this URL, which may be the only way to the router.
+fn ignored_proxy(base: &str) -> String {
+    let own = if base.starts_with("https:") { "https_proxy" } else { "http_proxy" };
+    let mut names = [own, "all_proxy"].into_iter().flat_map(|name| [name.to_owned(), name.to_ascii_uppercase()]);
+    let set = names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
+    set.map(|name| format!(". The command line connects directly, and ignores {name}")).unwrap_or_default()
 }
 
 /// Returns the error for a request that timed out.
@@ -63,12 +71,9 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     }
 }
 
-/// Explains a response with an HTTP error status.
+/// Explains a router's response with an HTTP error status.
 pub(crate) fn http_error(status: StatusCode, body: &str) -> Failure {
-    let Ok(fields) = serde_json::from_str::<Fields<'_>>(body) else {
-        let shown: String = body.chars().take(FOREIGN_CHARS_MAX).collect();
-        return Failure::failed(format!("HTTP {status}; does --url name a ringhold router? it said: {shown}"));
-    };
+    let fields: Fields<'_> = serde_json::from_str(body).unwrap_or_default();
     let detail = fields.get("detail").map_or_else(|| body.to_owned(), |detail| format_detail(detail, 0));
     match fields.text("code").as_deref() {
         Some("unknown_node") => return Failure::NotFound(format!("{detail}; `ringhold cluster nodes` lists them")),
@@ -187,10 +192,5 @@ mod tests {
         let failure = http_error(StatusCode::NOT_FOUND, body);
         assert_eq!(failure.code(), 3);
         assert!(matches!(failure, Failure::NotFound(text) if text.contains("no node 9")));
-    }
-
-    #[test]
-    fn another_server_is_recognised() {
-        assert!(message_for(502, "<html>").contains("does --url name a ringhold router?"));
     }
 }

@@ -1,7 +1,9 @@
 //! The body of a successful API response.
 
+use reqwest::StatusCode;
 use serde_json::value::RawValue;
 
+use super::{origin::has_health_checks, unverified::foreign};
 use crate::{failure::Failure, fields::Fields, terminal::print_note};
 
 /// The body of a successful response, which is a JSON object.
@@ -11,10 +13,12 @@ pub(crate) struct ApiResponse {
 }
 
 impl ApiResponse {
-    /// Checks that `text` is a JSON object. Anything else means that the server is not a router.
+    /// Checks that `text` is a JSON object with the field `success`, or a health report. Anything else does not come from a router.
     pub(crate) fn new(text: String) -> Result<Self, Failure> {
-        if serde_json::from_str::<Fields<'_>>(&text).is_err() {
-            return Err(Failure::failed("the response is not a JSON object; does --url name a ringhold router?"));
+        if !serde_json::from_str::<Fields<'_>>(&text)
+            .is_ok_and(|fields| fields.get("success").is_some() || has_health_checks(&text))
+        {
+            return Err(foreign(StatusCode::OK, &text));
         }
         Ok(Self { text })
     }
@@ -131,8 +135,8 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_is_not_a_json_object_is_rejected() {
-        for text in ["", "<html>", "[]", "1"] {
+    fn a_body_without_the_field_success_is_rejected() {
+        for text in ["", "<html>", "[]", "1", "{}"] {
             assert!(ApiResponse::new(text.to_owned()).is_err());
         }
     }

@@ -3,11 +3,11 @@
 
 use std::{cell::Cell, time::Duration};
 
-use reqwest::{Method, RequestBuilder, Response, StatusCode, header::RETRY_AFTER};
+use reqwest::{Method, RequestBuilder, Response, StatusCode};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{ApiResponse, Client, Path, explain};
+use super::{ApiResponse, Client, JSON, Path, SendError, explain};
 use crate::failure::Failure;
 
 /// The pause before retrying after a transient failure.
@@ -97,35 +97,39 @@ impl Retrying {
 
     /// Sends a request once and reads the whole response.
     pub(crate) async fn attempt(&self, request: RequestBuilder) -> Result<ApiResponse, AttemptError> {
-        let response = self.open(request.timeout(self.client.timeout)).await?;
+        let response = self.open(request.timeout(self.client.timeout), JSON).await?;
         let text = response.text().await.map_err(|error| AttemptError::Transient(self.client.explain(&error)))?;
         ApiResponse::new(text).map_err(AttemptError::Permanent)
     }
 
-    /// Sends a request once and returns the response for streaming.
-    pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, AttemptError> {
-        let send = async { request.send().await.map_err(|error| self.client.explain(&error)) };
-        let attempt_error = if self.was_reached.get() { AttemptError::Transient } else { AttemptError::Permanent };
-        let response = self.client.with_stall_timeout(|| 0, send).await.map_err(attempt_error)?;
+    /// Sends a request once and returns the response, which has this media type, for streaming.
+    pub(crate) async fn open(&self, request: RequestBuilder, media_type: &str) -> Result<Response, AttemptError> {
+        let send = async { Ok(self.client.open(request, &[media_type]).await) };
+        let rejection = match self.client.with_stall_timeout(|| 0, send).await {
+            Err(failure) | Ok(Err(SendError::Transport(failure))) => {
+                return Err(match self.was_reached.get() {
+                    true => AttemptError::Transient(failure),
+                    false => AttemptError::Permanent(failure),
+                });
+            }
+            Ok(Ok(response)) => {
+                self.was_reached.set(true);
+                return Ok(response);
+            }
+            Ok(Err(SendError::Rejected(rejection))) => rejection,
+        };
         self.was_reached.set(true);
-        let status = response.status();
-        if status.is_success() {
-            return Ok(response);
-        }
-        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = tokio::time::timeout(self.client.timeout, response.text()).await;
-        let body = body.ok().and_then(Result::ok).unwrap_or_default();
-        let failure = explain::http_error(status, &body);
-        Err(match status {
+        let failure = rejection.failure();
+        Err(match rejection.status {
             StatusCode::TOO_MANY_REQUESTS => AttemptError::RateLimited(
                 failure,
-                Duration::from_secs(seconds.unwrap_or(1)).clamp(PAUSE, RETRY_AFTER_MAX),
+                Duration::from_secs(rejection.retry_after_s.unwrap_or(1)).clamp(PAUSE, RETRY_AFTER_MAX),
             ),
             StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
                 AttemptError::Transient(failure)
             }
             StatusCode::NOT_FOUND | StatusCode::CONFLICT if self.wait.is_some() => AttemptError::Transient(failure),
-            _ if explain::is_unconfigured(&body) => AttemptError::Unconfigured(failure),
+            _ if explain::is_unconfigured(rejection.body()) => AttemptError::Unconfigured(failure),
             _ => AttemptError::Permanent(failure),
         })
     }

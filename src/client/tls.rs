@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, error::Error, io, time::Duration};
 
-use reqwest::{Certificate, Identity};
+use reqwest::{Certificate, Identity, redirect};
 use ringhold_rpc::tls::{ClusterSecret, PemFile};
 use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
@@ -49,6 +49,8 @@ fn builder(global: &Global, is_tls: bool) -> Result<reqwest::ClientBuilder, Fail
     // Ignore proxy variables: a cache is not reached through a proxy, and one would break requests to localhost.
     let mut builder =
         reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT).pool_idle_timeout(POOL_IDLE_TIMEOUT);
+    // A redirect would take the API key to another server.
+    builder = builder.redirect(redirect::Policy::none());
     match &global.ca_file {
         Some(path) => {
             let found = PemFile { setting: "--ca-file", path }.certificates().map_err(failed)?;

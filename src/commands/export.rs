@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     cli::{ExportArgs, ExportFormat, word},
-    client::{Client, Path, gap},
+    client::{Client, JSON, NDJSON, Path, foreign, gap},
     failure::Failure,
     fields::Fields,
     terminal::{Escaping, print_note},
@@ -70,17 +70,30 @@ pub(super) fn summary(path: &FilePath) -> Option<Summary> {
     Some(Summary { has_items: items > 0, is_complete: fields.get("omitted").is_none() })
 }
 
+/// Returns whether `start`, however short, could begin an export exactly as a router writes it: with an item, or with the
+/// fields around the items.
+pub(super) fn begins_as_written(start: &[u8]) -> bool {
+    let beginnings: [&[u8]; 2] = [b"{\"key\":\"", b"{\"success\":true,\"format\":"];
+    beginnings.iter().any(|beginning| start.starts_with(beginning) || beginning.starts_with(start))
+}
+
 /// Writes an export, and returns its omissions. A file gets its final name only if it has every readable item.
 async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Result<Option<Omitted>, Failure> {
     let path = Path::new("/api/cache/export")
         .query("format", Some(word(&arguments.format)))
         .query("pattern", arguments.pattern.as_deref())
         .query("backend", arguments.target.backend.as_deref());
-    let mut response = client.with_stall_timeout(|| 0, client.open(client.request(Method::GET, &path))).await?;
+    let media_type = if arguments.format == ExportFormat::Ndjson { NDJSON } else { JSON };
+    let mut response = client.open_stream(client.request(Method::GET, &path), &[media_type]).await?;
+    let mut next = client.next_chunk(&mut response).await?;
+    let first = next.as_ref().map(AsRef::as_ref).unwrap_or_default();
+    if !begins_as_written(first) {
+        return Err(foreign(response.status(), &String::from_utf8_lossy(first)));
+    }
     let mut target = Target::create(file)?;
     let mut tail = Tail::default();
     let bar = progress::bytes("export", None);
-    while let Some(chunk) = client.next_chunk(&mut response).await? {
+    while let Some(chunk) = next {
         let chunk = chunk.as_ref();
         target.write(chunk)?;
         tail.push(chunk);
@@ -88,6 +101,7 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
         if arguments.format == ExportFormat::Ndjson {
             bar.set_message(format!("{} lines", tail.lines));
         }
+        next = client.next_chunk(&mut response).await?;
     }
     bar.finish_and_clear();
     let verdict = tail.verdict(arguments.format);

@@ -5,7 +5,7 @@ use reqwest::{Method, header::CONTENT_TYPE};
 use serde_json::Value;
 
 use crate::{
-    client::{Path, Retrying},
+    client::{NDJSON, Path, Retrying},
     failure::Failure,
 };
 
@@ -19,7 +19,7 @@ const PROBE: &str = "{\"key\":\"k\",\"value\":1,\"field_ttls_ms\":0}\n";
 pub(crate) async fn are_imported(api: &Retrying, namespace: &str) -> Result<bool, Failure> {
     let (path, mut retries) = (Path::new("/api/cache/import/preview"), api.retries());
     loop {
-        let request = api.request(Method::POST, namespace, &path).header(CONTENT_TYPE, "application/x-ndjson");
+        let request = api.request(Method::POST, namespace, &path).header(CONTENT_TYPE, NDJSON);
         match api.attempt(request.body(PROBE)).await {
             Ok(response) => {
                 let preview: Value = serde_json::from_str(response.text()).unwrap_or_default();

@@ -28,15 +28,12 @@ use super::{
 };
 use crate::{
     cli::{ImportArgs, word},
-    client::{ApiResponse, Client, Path, reason},
+    client::{ApiResponse, Client, JSON, NDJSON, Path, reason},
     failure::Failure,
     fields::Fields,
     output::{cell, table},
     terminal::print_note,
 };
-
-/// The content type for one JSON item per line.
-const NDJSON: &str = "application/x-ndjson";
 
 pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     left_out::refuse_backup(&arguments.file)?;
@@ -189,7 +186,7 @@ fn content_type(first: &[u8]) -> &'static str {
         .is_some_and(|line| line.get("data").is_none());
     // If the first line is longer than the chunk, treat it as NDJSON if it begins like an item.
     let begins_as_item = !text.contains('\n') && text.trim_start().starts_with("{\"key\"");
-    if is_line || begins_as_item { NDJSON } else { "application/json" }
+    if is_line || begins_as_item { NDJSON } else { JSON }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use reqwest::{
-    Method, RequestBuilder, Response, StatusCode,
+    Method, Response, StatusCode,
     header::{CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH, IF_NONE_MATCH},
 };
 use ringhold_model::key::DEFAULT_NAMESPACE;
@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{input, point::is_dot_segment};
 use crate::{
     cli::{GetArgs, Output, StoreArgs},
-    client::{Client, Path, http_error},
+    client::{Client, Path, Unverified, has_request_id},
     failure::Failure,
     output::print_line,
     terminal::Escaping,
@@ -43,7 +43,11 @@ pub(super) async fn set(StoreArgs { item, content_type, .. }: &StoreArgs, client
     if size > VALUE_BYTES_MAX {
         return Err(Failure::failed("the value is larger than 64 MiB, which is the most that an item can hold"));
     }
-    let response = send(request.body(value), &item.key, client).await?;
+    let response = client.with_stall_timeout(|| 0, client.send(request.body(value))).await?;
+    let is_stored = response.status() == StatusCode::NO_CONTENT && response.headers().contains_key(ETAG);
+    if !(is_stored && (has_request_id(response.headers()) || client.reaches_router().await?)) {
+        return Err(explain(response, client).await);
+    }
     let version = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok()).map(|tag| tag.trim_matches('"'));
     match client.output {
         Output::Table => print_line("Stored"),
@@ -56,7 +60,16 @@ pub(super) async fn set(StoreArgs { item, content_type, .. }: &StoreArgs, client
 /// Writes a value to standard output. A miss is [`Failure::NotFound`].
 pub(super) async fn get(arguments: &GetArgs, client: &Client) -> Result<(), Failure> {
     let path = path(&arguments.key, arguments.target.backend.as_deref(), client)?;
-    let mut response = send(client.request(Method::GET, &path), &arguments.key, client).await?;
+    let mut response = client.with_stall_timeout(|| 0, client.send(client.request(Method::GET, &path))).await?;
+    // A value may be any bytes, so only this header shows where it comes from. Each cache on the way adds its own name.
+    let mut caches = response.headers().get_all("cache-status").iter().filter_map(|value| value.to_str().ok());
+    match (response.status(), caches.any(|names| names.contains("Ringhold;"))) {
+        (StatusCode::OK, true) => {}
+        (StatusCode::NOT_FOUND, true) => {
+            return Err(Failure::NotFound(format!("{:?} is not in the cache", arguments.key)));
+        }
+        _ => return Err(explain(response, client).await),
+    }
     let mut out = Escaping::new(io::stdout());
     while let Some(chunk) = client.next_chunk(&mut response).await? {
         out.write_all(chunk.as_ref()).map_err(Failure::of_output)?;
@@ -74,20 +87,13 @@ fn path(key: &str, backend: Option<&str>, client: &Client) -> Result<Path, Failu
     Ok(Path::new("/api/cache/raw").namespace(namespace).segment(key).query("backend", backend))
 }
 
-/// Sends a request, and tells a miss from a router that lacks the route.
-async fn send(request: RequestBuilder, key: &str, client: &Client) -> Result<Response, Failure> {
-    let sending = async {
-        let response = request.send().await.map_err(|error| client.explain(&error))?;
-        match response.status() {
-            status if status.is_success() => Ok(response),
-            StatusCode::NOT_FOUND if response.headers().contains_key("cache-status") => {
-                Err(Failure::NotFound(format!("{key:?} is not in the cache")))
-            }
-            StatusCode::NOT_FOUND => Err(Failure::failed(
-                "--url has no route /api/cache/raw; --raw needs a ringhold router of release 0.5.0 or later",
-            )),
-            status => Err(http_error(status, &response.text().await.unwrap_or_default())),
-        }
-    };
-    client.with_stall_timeout(|| 0, sending).await
+/// Explains a response that neither holds a value nor confirms a write.
+async fn explain(response: Response, client: &Client) -> Failure {
+    let response = Unverified::read(response, client.timeout).await;
+    if response.status == StatusCode::NOT_FOUND && response.is_from_router() {
+        return Failure::failed(
+            "--url has no route /api/cache/raw; --raw needs a ringhold router of release 0.5.0 or later",
+        );
+    }
+    response.failure()
 }

@@ -43,15 +43,33 @@ fn run_at(url: &str, line: &[&str]) -> Result<(), Failure> {
 fn serve(listener: &TcpListener, status: u16, body: &str) -> String {
     let (mut stream, _) = listener.accept().unwrap();
     let request = read_request(&stream);
+    let body = &with_envelope(status, body);
     // A body ending in `<cut>` simulates a truncated response by announcing one byte too many.
     let length = body.len() + if body.ends_with("<cut>") { 1 } else { 0 };
-    let kind = if body.starts_with("{\"ranges\"") { super::walk::PROGRESS } else { "application/json" };
+    let kind = match body {
+        _ if body.starts_with("{\"ranges\"") => super::walk::PROGRESS,
+        _ if body.starts_with("{\"key\"") => crate::client::NDJSON,
+        _ => crate::client::JSON,
+    };
     write!(
         stream,
-        "HTTP/1.1 {status} X\r\ncontent-type: {kind}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
+        "HTTP/1.1 {status} X\r\nx-request-id: r1\r\ncontent-type: {kind}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
     )
     .unwrap();
     request
+}
+
+/// Adds the fields that all of a router's responses have to a body that is one JSON object.
+fn with_envelope(status: u16, body: &str) -> String {
+    let Ok(serde_json::Value::Object(mut fields)) = serde_json::from_str(body) else { return body.to_owned() };
+    if status == 200 {
+        fields.insert("success".into(), true.into());
+    } else {
+        for (name, value) in [("detail", "no"), ("code", "unavailable"), ("request_id", "r1")] {
+            fields.entry(name).or_insert(value.into());
+        }
+    }
+    serde_json::Value::Object(fields).to_string()
 }
 
 fn read_request(stream: &TcpStream) -> String {
@@ -129,7 +147,7 @@ fn a_refusal_ends_with_1_and_says_what_is_wrong() {
     let body = r#"{"detail": [{"loc": ["body", "ttl"], "msg": "too large"}], "code": "validation"}"#;
     let (ended, _) = Canned::responding(&[(422, body)]).run(&["set", "k", "1"]);
     assert_eq!(ended.as_ref().unwrap_err().code(), 1);
-    assert_eq!(message(ended), "body.ttl: too large (HTTP 422, validation)");
+    assert_eq!(message(ended), "body.ttl: too large (HTTP 422, validation) [request r1]");
 }
 
 #[test]
@@ -169,9 +187,9 @@ fn an_export_gets_its_name_only_when_it_is_complete() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("out.ndjson");
     let name = path.to_str().unwrap();
-    let whole = "{\"key\": \"a\", \"value\": 1}\n{\"coverage\": \"3/3\"}\n";
+    let whole = "{\"key\":\"a\", \"value\": 1}\n{\"coverage\": \"3/3\"}\n";
 
-    let (ended, _) = Canned::responding(&[(200, "{\"key\": \"a\", \"value\": 1}\n<cut>")]).run(&["export", name]);
+    let (ended, _) = Canned::responding(&[(200, "{\"key\":\"a\", \"value\": 1}\n<cut>")]).run(&["export", name]);
     assert_eq!(ended.unwrap_err().code(), 1);
     assert!(!path.exists());
 

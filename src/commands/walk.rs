@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::progress;
 use crate::{
-    client::{ApiResponse, Client, http_error},
+    client::{ApiResponse, Client, JSON, http_error},
     failure::Failure,
 };
 
@@ -18,11 +18,10 @@ pub(super) const PROGRESS: &str = "application/vnd.ringhold.progress+ndjson";
 
 /// Like [`Client::call`], but the timeout bounds only the time without progress.
 pub(super) async fn call(client: &Client, request: RequestBuilder) -> Result<ApiResponse, Failure> {
-    let request = request.header(ACCEPT, format!("application/json, {PROGRESS}"));
-    let mut response = client.with_stall_timeout(|| 0, client.open(request)).await?;
-    if response.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != PROGRESS) {
-        let text = async { response.text().await.map_err(|error| client.explain(&error)) };
-        return ApiResponse::new(client.with_stall_timeout(|| 0, text).await?);
+    let request = request.header(ACCEPT, format!("{JSON}, {PROGRESS}"));
+    let mut response = client.open_stream(request, &[JSON, PROGRESS]).await?;
+    if response.headers().get(CONTENT_TYPE).is_none_or(|kind| !kind.as_bytes().starts_with(PROGRESS.as_bytes())) {
+        return client.with_stall_timeout(|| 0, client.read(response)).await;
     }
     let bar = progress::bar(Some(1), "searching {wide_bar} {percent} % {msg}").with_finish(ProgressFinish::AndClear);
     let (mut unread, mut status) = (Vec::new(), None);

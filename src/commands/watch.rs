@@ -27,7 +27,7 @@ pub(super) async fn watch(arguments: &WatchArgs, client: &Client) -> Result<(), 
     let mut printer = Printer { output: client.output, remaining: arguments.count, ..Printer::default() };
     loop {
         let request = client.request(Method::GET, &path).header("Last-Event-ID", &printer.last_id);
-        let attempt_error = match timeout(client.timeout, retrying.open(request)).await {
+        let attempt_error = match timeout(client.timeout, retrying.open(request, "text/event-stream")).await {
             Ok(Ok(response)) => {
                 if printer.follow(response).await? {
                     return Ok(());

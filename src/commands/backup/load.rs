@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     cli::{Conflict, word},
-    client::{ApiResponse, AttemptError, Path, Retrying, reason},
+    client::{ApiResponse, AttemptError, NDJSON, Path, Retrying, reason},
     commands::{field_ttls, progress},
     failure::Failure,
     fields::Fields,
@@ -83,7 +83,7 @@ async fn import(
 ) -> Result<(), Failure> {
     let path = Path::new("/api/cache/import").query("on_conflict", Some(word(&conflict)));
     let request = api.request(Method::POST, &space.namespace, &path);
-    let request = request.header(CONTENT_TYPE, "application/x-ndjson").body(body);
+    let request = request.header(CONTENT_TYPE, NDJSON).body(body);
     let (mut retries, mut stored_earlier) = (api.retries(), 0);
     let response = loop {
         let request = request.try_clone().ok_or_else(|| Failure::failed("the request cannot be built"))?;

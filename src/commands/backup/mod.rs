@@ -152,7 +152,12 @@ async fn run(restore: &mut Restore<'_>) -> Result<Counts, Failure> {
             Err(Failure::failed("interrupted"))
         }
     };
-    outcome.map_err(|failure| failure.about("the restore is incomplete; repeat it with --on-conflict skip or replace"))
+    outcome.map_err(|failure| match failure.is_foreign() {
+        true => failure.about(
+            "the restore is incomplete; once its requests reach a router, finish it with --on-conflict skip or replace",
+        ),
+        false => failure.about("the restore is incomplete; repeat it with --on-conflict skip or replace"),
+    })
 }
 
 /// Ignores a closed standard output, as after `| head`, which must neither stop a restore nor hide its failure.

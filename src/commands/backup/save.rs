@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     build_info::VERSION,
-    client::{AttemptError, Path, Retrying},
+    client::{AttemptError, NDJSON, Path, Retrying},
     commands::{omissions, progress},
     failure::Failure,
     fields::Fields,
@@ -136,7 +136,7 @@ async fn export(
     bar: &ProgressBar,
 ) -> Result<Exported, AttemptError> {
     let path = Path::new("/api/cache/export?format=ndjson").query("backend", Some(space.backend));
-    let mut response = api.open(api.request(Method::GET, &space.namespace, &path)).await?;
+    let mut response = api.open(api.request(Method::GET, &space.namespace, &path), NDJSON).await?;
     let mut write = |block: &[u8], items| {
         bar.inc(items);
         writer.items(space, block).map_err(|error| AttemptError::Permanent(error.into()))

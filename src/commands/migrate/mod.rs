@@ -64,6 +64,7 @@ pub(super) async fn migrate(arguments: &MigrateArgs, client: &Client, namespace:
     });
     let subject = match arguments.dry_run {
         true => "the check is incomplete",
+        false if copied.as_ref().is_err_and(Failure::is_foreign) => "the copy is incomplete",
         false => "the copy is incomplete, and running it again adds the missing keys",
     };
     copied.map_err(|failure| failure.about(subject))?;

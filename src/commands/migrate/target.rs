@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     cli::{MigrateArgs, word},
-    client::{ApiResponse, AttemptError, Client, Path, Retrying, reason},
+    client::{ApiResponse, AttemptError, Client, NDJSON, Path, Retrying, reason},
     commands::field_ttls,
     failure::Failure,
     fields::Fields,
@@ -166,7 +166,7 @@ impl<'a> Target<'a> {
     }
 
     async fn post<T: DeserializeOwned>(&self, namespace: &str, path: &Path, lines: Vec<u8>) -> Result<T, AttemptError> {
-        let request = self.api.request(Method::POST, namespace, path).header(CONTENT_TYPE, "application/x-ndjson");
+        let request = self.api.request(Method::POST, namespace, path).header(CONTENT_TYPE, NDJSON);
         parse(&self.api.attempt(request.body(lines)).await?).map_err(AttemptError::Permanent)
     }
 }

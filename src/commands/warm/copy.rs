@@ -4,7 +4,7 @@ use reqwest::Method;
 
 use crate::{
     cli::{Output, WarmArgs},
-    client::{Client, Path, reason},
+    client::{Client, NDJSON, Path, reason},
     commands::progress,
     failure::Failure,
     fields::Fields,
@@ -17,7 +17,7 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
         .query("backend", arguments.backend.as_deref())
         .query("pattern", arguments.pattern.as_deref())
         .query("items_per_second", arguments.per_second);
-    let mut response = client.with_stall_timeout(|| 0, client.open(client.request(Method::POST, &path))).await?;
+    let mut response = client.open_stream(client.request(Method::POST, &path), &[NDJSON]).await?;
     // The total is not known until the first progress line arrives.
     let bar = progress::bar(Some(0), "warm {wide_bar} {human_pos}/{human_len} items {per_sec} {eta} left");
     // Holds the line being received, and after the loop the last line, which has the result.
