@@ -26,7 +26,10 @@ use super::cluster::{
 };
 use crate::{
     cli::{DoctorArgs, Global, Output},
-    client::{Client, handshake_failure, health_client, local_settings, root_cause, without_password},
+    client::{
+        Client, Unverified, handshake_failure, has_health_checks, health_client, local_settings, root_cause,
+        without_password,
+    },
     failure::Failure,
     output::{escaped, print_line},
     settings::ENV_FILE,
@@ -224,10 +227,9 @@ async fn fetch_health(request: RequestBuilder) -> Result<(Health, f64), String> 
         None => format!("cannot be reached from here: {}", root_cause(&error)),
     })?;
     let date = response.headers().get(DATE).and_then(|date| OffsetDateTime::parse(date.to_str().ok()?, &Rfc2822).ok());
-    let health: Health = response
-        .json()
-        .await
-        .map_err(|_| "its /health response is not that of a Ringhold router or node".to_owned())?;
+    let response = Unverified::read(response, HEALTH_TIMEOUT).await;
+    let health = serde_json::from_str::<Health>(response.body()).ok().filter(|_| has_health_checks(response.body()));
+    let health = health.ok_or_else(|| response.failure().text())?;
     // The `Date` header is the last resort, because hyper caches it, and never moves it back after a clock was corrected.
     let ahead = health.time().or(date).map_or(0.0, |there| ahead(there, begin));
     Ok((health, ahead))

@@ -17,6 +17,7 @@ mod experiments;
 mod formation;
 mod full_disks;
 mod full_replicas;
+mod gateways;
 mod interrupted_writes;
 mod lists;
 mod maintenance;

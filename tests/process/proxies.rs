@@ -1,6 +1,6 @@
 //! Runs the manual's proxy configurations on the real proxies. Only their addresses are replaced.
 
-use std::{fs, net::SocketAddr, process::Command};
+use std::{fs, net::SocketAddr, path::Path, process::Command};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ringhold_harness::{client::Api, process::free_address, wait};
@@ -46,17 +46,21 @@ fn http_address(dev: &Dev) -> SocketAddr {
 }
 
 fn start_nginx(dev: &Dev, listen: SocketAddr) -> Killed {
-    let (folder, router) = (dev.folder.path().display(), http_address(dev).to_string());
+    let router = http_address(dev).to_string();
     let addresses =
         [("10.0.0.11:8000", router.clone()), ("10.0.0.12:8000", router), ("listen 80;", format!("listen {listen};"))];
-    let example = replaced(example("nginx"), &addresses);
+    nginx(dev.folder.path(), &replaced(example("nginx"), &addresses))
+}
+
+/// Starts nginx with its files in `folder`, and with `servers` in its `http` block.
+pub(crate) fn nginx(folder: &Path, servers: &str) -> Killed {
+    let (file, folder) = (folder.join("nginx.conf"), folder.display());
     let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
         .map(|name| format!("{name}_temp_path {folder}/{name};"))
         .concat();
     let config = format!(
-        "daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {temporary}\n{example}}}"
+        "daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {temporary}\n{servers}}}"
     );
-    let file = dev.folder.path().join("nginx.conf");
     fs::write(&file, config).expect("the file can be written");
     Killed(Command::new("nginx").args(["-e", "stderr", "-c"]).arg(file).spawn().expect("nginx is installed"))
 }
