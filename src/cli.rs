@@ -39,9 +39,9 @@ pub(crate) use self::{
     behind::BehindCommand,
     certs::{CertsCommand, CertsOptions},
     client::{
-        AnalyticsArgs, BenchArgs, ClearArgs, Conflict, DeleteArgs, DoctorArgs, ExportArgs, ExportFormat, GetArgs,
-        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, StoreArgs, Topic, TouchArgs,
-        WarmArgs,
+        AnalyticsArgs, BenchArgs, ClearArgs, Conflict, DeleteArgs, Dialect, DoctorArgs, ExportArgs, ExportFormat,
+        GetArgs, HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, StoreArgs, Topic,
+        TouchArgs, WarmArgs,
     },
     cluster::{
         ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, QuotaArgs, RecoverArgs,

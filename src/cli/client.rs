@@ -298,12 +298,32 @@ pub(crate) struct ImportArgs {
     /// Character between the columns of a CSV file [default: the comma, semicolon, tab or bar that the header has]
     #[arg(long, value_name = "CHARACTER", value_parser = parse::separator, requires = "key")]
     pub(crate) separator: Option<u8>,
+    /// How the cells of the table are quoted and escaped [default: csv, unless the file looks like a database's dump]
+    #[arg(long, value_enum, requires = "key")]
+    pub(crate) dialect: Option<Dialect>,
     /// How to handle keys that already exist
     #[arg(long, value_enum, default_value_t = Conflict::Replace)]
     pub(crate) on_conflict: Conflict,
     /// Store the items even if that evicts others, or some of their own. Without it, items that do not fit are refused
     #[arg(long)]
     pub(crate) allow_eviction: bool,
+}
+
+/// The rules for quotes, escapes and nulls in a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Dialect {
+    /// Quotes enclose cells, and a backslash is text, as in spreadsheets and `psql --csv`
+    Csv,
+    /// Quotes and backslashes are text
+    Plain,
+    /// The text format of PostgreSQL's COPY
+    Postgres,
+    /// The output of `mysql --batch` or `mariadb --batch`
+    MysqlBatch,
+    /// SELECT INTO OUTFILE of MySQL or MariaDB
+    MysqlOutfile,
+    /// SELECT INTO OUTFILE with ENCLOSED BY '"'
+    MysqlCsv,
 }
 
 /// `clear`.

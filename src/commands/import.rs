@@ -1,13 +1,18 @@
 //! The `import` command, which streams items from a file or standard input to the router. With `--key`, it first
 //! converts the rows of a CSV or JSON table into items.
 //!
-//! Reading order: `format` → `text` → `items` → `json_rows` → `quotes` → `csv_rows` → `rows`.
+//! Reading order: `format` → `text` → `items` → `json_rows` → `quotes` → `dumps` → `records` → `header` → `doubts` →
+//! `csv_rows` → `rows`.
 
 mod csv_rows;
+mod doubts;
+mod dumps;
 mod format;
+mod header;
 mod items;
 mod json_rows;
 mod quotes;
+mod records;
 mod rows;
 mod text;
 

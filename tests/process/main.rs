@@ -12,6 +12,7 @@ mod cli;
 mod console;
 mod crashes;
 mod dev;
+mod dumps;
 mod effects;
 mod experiments;
 mod formation;

@@ -72,8 +72,9 @@ fn convert(
             None
         }
         _ => {
-            let layout = csv_rows::layout(start, template.columns(), arguments.separator)?;
-            Some(csv_rows::convert(text, layout, &position, &mut items)?)
+            let (layout, start) = (csv_rows::layout(start, template.columns(), arguments)?, start.to_vec());
+            let unsure_start = arguments.dialect.is_none().then_some(&start[..]);
+            Some(csv_rows::convert(text, layout, unsure_start, &position, &mut items)?)
         }
     };
     if items.count == 0 {
@@ -82,5 +83,7 @@ fn convert(
     Ok(note)
 }
 
+#[cfg(test)]
+mod doubt_tests;
 #[cfg(test)]
 mod tests;
