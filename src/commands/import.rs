@@ -50,11 +50,13 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
     format::check(file, &first, arguments.key.is_some())?;
     let (response, converted) = match &arguments.key {
         None => {
-            let content_type = content_type(&Decoder::default().decode(&first));
+            let text = Decoder::default().decode(&first);
+            let (content_type, is_export) = (content_type(&text), export::begins_as_written(text.trim_ascii_start()));
             if let Some(line) = closing_line(file, &first).filter(|_| content_type == NDJSON) {
                 drop(first.splice(0..0, line.into_bytes()));
             }
-            (upload(arguments, client, (source, first), content_type).await?, Ok(None))
+            let response = upload(arguments, client, (source, first), content_type).await?;
+            (if is_export { response } else { as_whole(response)? }, Ok(None))
         }
         Some(template) => {
             let (conversion, mut items) = Conversion::start(file, (source, first), template, arguments)?;
@@ -102,13 +104,30 @@ async fn upload(
     response
 }
 
+/// Corrects the response for a file that a router has not written, such as the records of a client library's `export`. They
+/// have all fields of exported items, so the router misses the closing line, but such a file never had one.
+fn as_whole(response: ApiResponse) -> Result<ApiResponse, Failure> {
+    const REMARK: &str = "; the closing line of the export is missing, and maybe items with it";
+    if !is_cut(&response.fields()) {
+        return Ok(response);
+    }
+    print_note("note: these records have no closing line, so the import cannot tell whether any are missing.");
+    // The quotes in a key or a message are escaped, so only the field itself can match.
+    ApiResponse::new(response.text().replace(REMARK, "").replace("\"is_cut\":true", "\"is_cut\":false"))
+}
+
+fn is_cut(outcome: &Fields<'_>) -> bool {
+    outcome.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true")
+}
+
 /// Fails if the file was truncated, if any of its items was rejected, or if items were evicted without permission.
 fn check(response: &ApiResponse, file: &FilePath, allows_eviction: bool) -> Result<(), Failure> {
     let fields = response.fields();
-    if fields.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true") {
+    if is_cut(&fields) {
         let name = format::name(file);
         return Err(Failure::failed(format!(
-            "{name} is cut off: it lacks the line that closes an export, so items may be missing"
+            "{name} is cut off: it lacks the line that closes an export, so items may be missing. If it is meant to hold only \
+             these items, write them as a JSON list, which needs no such line"
         )));
     }
     if !allows_eviction {

@@ -9,7 +9,7 @@ use ringhold_harness::{
     redis_library::{call, connect},
     server::Server,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 struct Importer {
@@ -112,6 +112,32 @@ async fn a_cut_or_empty_export_fails() {
         importer.import("empty", empty, &[], 1, "empty is empty");
         importer.import("-", empty, KEY, 1, "standard input is empty");
     }
+}
+
+#[tokio::test]
+async fn the_records_of_a_client_library_need_no_closing_line() {
+    let importer = Importer::start().await;
+    for number in 0..3 {
+        importer.api.set(&format!("k{number}"), json!("x".repeat(70_000))).await;
+    }
+    let export = importer.api.get("/api/cache/export?format=ndjson").await.text;
+    let records: Vec<_> = export.lines().take(3).collect();
+    // Python's `json.dumps` puts a space after each colon.
+    let spaced = records.join("\n").replace("\":", "\": ");
+    let reordered: String =
+        records.iter().map(|line| line.parse::<Value>().expect("JSON").to_string() + "\n").collect();
+    for text in [&spaced, &reordered, &format!("[{}]", records.join(","))] {
+        importer.import("records", text, &[], 0, "Imported 3 of 3 items\n");
+        importer.import("-", text, &["-o", "json"], 0, "\"is_cut\":false");
+        importer.import("records", &text[..text.len() - 30], &[], 1, "error: ");
+    }
+}
+
+#[tokio::test]
+async fn a_dump_on_standard_input_is_refused_before_its_first_row_is_stored() {
+    let importer = Importer::start().await;
+    importer.import("-", "id\tname\n1\tAda\n2\t\\N\n", KEY, 1, "nothing was imported: line 3");
+    assert_eq!(importer.count().await, 0);
 }
 
 #[tokio::test]
