@@ -83,12 +83,16 @@ async fn a_router_on_all_addresses_refuses_foreign_pages_and_serves_other_client
 async fn names_may_be_listed_and_then_hold_where_others_listen_too() {
     let router = |router: &mut ringhold_router::Options| {
         router.address.set_ip([0, 0, 0, 0].into());
-        router.allowed_hosts = vec!["cache.example".into()];
+        router.allowed_hosts = vec!["cache.example".into(), ".shop.example".into()];
     };
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let address = SocketAddr::from(([127, 0, 0, 1], cluster.router_address().port()));
     for (headers, expected) in [
         (format!("Host: Cache.Example:8000\r\n{BROWSER}"), 200),
+        (format!("Host: shop.example\r\n{BROWSER}"), 200),
+        (format!("Host: eu.cache.Shop.example:8000\r\n{BROWSER}"), 200),
+        (format!("Host: myshop.example\r\n{BROWSER}"), 403),
+        (format!("Host: shop.example.other\r\n{BROWSER}"), 403),
         (format!("Host: other.example\r\n{BROWSER}"), 403),
         ("Host: other.example\r\n".to_owned(), 200),
     ] {

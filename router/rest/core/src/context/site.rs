@@ -80,7 +80,15 @@ fn is_known(host: &str, allowed: &[String]) -> bool {
     host.is_empty()
         || name.parse::<IpAddr>().is_ok()
         || is_localhost()
-        || allowed.iter().any(|known| known.eq_ignore_ascii_case(name))
+        || allowed.iter().any(|known| covers(known, name))
+}
+
+/// Returns whether an entry of `ALLOWED_HOSTS` covers a host name. One such as `.example.com` covers that domain and all
+/// names in it.
+fn covers(entry: &str, name: &str) -> bool {
+    let Some(domain) = entry.strip_prefix('.') else { return entry.eq_ignore_ascii_case(name) };
+    let end = name.len().checked_sub(entry.len()).and_then(|start| name.get(start..));
+    domain.eq_ignore_ascii_case(name) || end.is_some_and(|end| end.eq_ignore_ascii_case(entry))
 }
 
 fn is_browser(headers: &HeaderMap) -> bool {
