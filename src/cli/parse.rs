@@ -1,15 +1,22 @@
 //! Parses the command line into a [`Cli`], and provides the value parsers for single arguments.
 
 use ringhold_model::cluster::Field;
-use std::{ffi::OsString, time::Duration};
+use std::{any::TypeId, ffi::OsString, path::PathBuf, time::Duration};
 
-use clap::{Command, CommandFactory, FromArgMatches, error::ErrorKind};
+use clap::{
+    Command, CommandFactory, FromArgMatches,
+    builder::{PathBufValueParser, TypedValueParser},
+    error::ErrorKind,
+};
 use ringhold_model::key::is_namespace;
 use ringhold_raft::StoreKind;
 use ringhold_router::Secret;
 
 use super::{Cli, cluster::Weight, examples::with_examples, overview};
-use crate::units;
+use crate::{
+    settings::{EXPANDED, needs_shell},
+    units,
+};
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
@@ -45,7 +52,18 @@ fn read_or_dev(arguments: &[OsString]) -> Result<Cli, clap::Error> {
 
 /// Returns the clap definition of the whole command line, with examples.
 pub(super) fn command() -> Command {
-    with_examples(Cli::command(), "ringhold")
+    with_examples(with_checked_paths(Cli::command()), "ringhold")
+}
+
+/// Makes every argument that names a path refuse one such as `~/data`, which a shell leaves alone in `--dir=~/data`.
+fn with_checked_paths(command: Command) -> Command {
+    let check =
+        |path: PathBuf| if needs_shell(&path.to_string_lossy()) { Err(format!("give {EXPANDED}")) } else { Ok(path) };
+    let command = command.mut_args(|argument| match argument.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+        true => argument.value_parser(PathBufValueParser::new().try_map(check)),
+        false => argument,
+    });
+    command.mut_subcommands(with_checked_paths)
 }
 
 fn read(arguments: &[OsString]) -> Result<Cli, clap::Error> {

@@ -255,3 +255,13 @@ fn help_names_every_word_that_is_taken() {
         assert!(words.contains(&word), "{word}: {help}");
     }
 }
+
+#[test]
+fn a_path_that_the_shell_has_not_expanded_is_refused() {
+    let parsed = |line: String| parse(&line.split(' ').map(Into::into).collect::<Vec<_>>());
+    for line in ["export ", "backup ", "certs init host --dir=", "set k --file=", "stats --ca-file=", "--env-file="] {
+        let error = parsed(format!("ringhold {line}~/a")).unwrap_err().to_string();
+        assert!(error.contains("only a shell"), "{line}: {error}");
+        parsed(format!("ringhold {line}./~/a")).unwrap();
+    }
+}

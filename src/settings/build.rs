@@ -15,7 +15,6 @@ use ringhold_model::{
 };
 use ringhold_node::{Founding, StoreKind, backend::Settings as Backends, seal::Settings as Sealing};
 use ringhold_router::{ClientTimeouts, Limits, Options};
-use tracing_subscriber::EnvFilter;
 
 use crate::{build_info, descriptors, units::parse_size};
 
@@ -26,8 +25,9 @@ use super::{
     given::Given,
     initial::InitialSettings,
     internal_tls::{health_tls, internal_tls},
+    log_filter::log_filter,
     machine::Machine,
-    parse,
+    parse, paths,
     read::Reader,
     sealing::sealing,
     traces::traces,
@@ -66,6 +66,7 @@ pub(crate) fn build_for(role: Role, given: &Given) -> Result<Settings, SettingEr
 fn read_all(role: Role, given: &Given) -> Result<Settings, SettingErrors> {
     let (mut reader, machine) = (Reader::for_role(role, given), Machine::here());
     let mut warnings = given.warnings.clone();
+    paths::check(&mut reader);
     let limits = limits(&mut reader);
     let founding = founding(&mut reader, limits, &mut warnings);
     let backends = backends(&mut reader, founding.default_backend, &mut warnings);
@@ -91,7 +92,7 @@ fn read_all(role: Role, given: &Given) -> Result<Settings, SettingErrors> {
         },
         node: node(&mut reader, machine, founding, (backends, sealing)),
         router: router(&mut reader, machine, limits, &mut warnings),
-        log: log(&mut reader),
+        log: log(&mut reader, &mut warnings),
         traces: traces(given, &mut warnings),
         warnings,
     };
@@ -227,7 +228,6 @@ fn advertise_health(reader: &mut Reader<'_>, listen: &str, advertise: &str) -> O
 
 fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &mut Vec<String>) -> RouterSettings {
     let some_origins = |text: &str| parse::list(text, parse::origin).filter(|origins| !origins.is_empty());
-    let host_name = |text: &str| parse::host(text).map(|name| name.to_ascii_lowercase());
     let some_nodes = |text: &str| parse::list(text, parse::host_port).filter(|nodes| !nodes.is_empty());
     let host = reader.parsed("HOST", parse::host);
     let options = Options {
@@ -239,7 +239,9 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         request_timeout: reader.millis("CACHE_REQUEST_TIMEOUT_MS", 1..=3_600_000),
         shutdown_delay: reader.millis("RINGHOLD_SHUTDOWN_DELAY_MS", 0..=600_000),
         allowed_origins: reader.parsed("ALLOWED_ORIGINS", some_origins),
-        allowed_hosts: reader.optional("ALLOWED_HOSTS", |text| parse::list(text, host_name)).unwrap_or_default(),
+        allowed_hosts: reader
+            .optional("ALLOWED_HOSTS", |text| parse::list(text, parse::allowed_host))
+            .unwrap_or_default(),
         strict_hosts: reader.boolean("CACHE_STRICT_HOSTS"),
         patience: ClientTimeouts {
             idle: reader.millis("RINGHOLD_IDLE_TIMEOUT_MS", 1_000..=86_400_000),
@@ -318,10 +320,9 @@ fn names_port(url: &str, port: u16) -> bool {
     servers.split(',').any(|server| port_of(server) == port)
 }
 
-fn log(reader: &mut Reader<'_>) -> LogSettings {
-    let filter = |text: &str| EnvFilter::builder().parse(text).ok().map(|_| text.to_owned());
+fn log(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> LogSettings {
     LogSettings {
-        filter: reader.parsed("RUST_LOG", filter),
+        filter: log_filter(reader, warnings),
         is_given: reader.is_given("RUST_LOG"),
         format: reader.parsed("RINGHOLD_LOG_FORMAT", |text| LogFormat::from_str(text, true).ok()),
     }

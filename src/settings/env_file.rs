@@ -8,6 +8,7 @@
 //! | `"..."` | may span lines; `\\ \" \' \$ \n` and variables are expanded |
 //! | `$NAME`, `${NAME}`, `${NAME:-default}` | the variable from the environment, or else from an earlier line |
 //! | `a$b`, where `b` is not set | taken literally |
+//! | `"a"/b`, `a\$b` | read as a shell does, and marked with an [`Ambiguity`] |
 //!
 //! Syntax that those tools read differently is rejected, because it could silently truncate a secret. Error messages
 //! never include any part of a value.
@@ -33,6 +34,20 @@ pub(super) struct Value {
     pub(super) is_composed: bool,
     /// A warning if the value may differ from what the user intended.
     pub(super) doubt: Option<&'static str>,
+    pub(super) ambiguity: Ambiguity,
+}
+
+/// How likely it is that characters which were removed are meant as text. Shells remove quotes and backslashes anywhere in a
+/// value, and Docker Compose only if the whole value is quoted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Ambiguity {
+    #[default]
+    None,
+    /// A part of the value is quoted or escaped, as in `"$HOME"/data`, or all of it is lost, as in `#k7` and `$k7`. Only a
+    /// secret is likely to have such characters.
+    InSecret,
+    /// A quote stands within a word, as in `o'neil/d'arc`.
+    Always,
 }
 
 const ASSIGNMENT: &str = "NAME=value";
@@ -56,14 +71,17 @@ pub(super) fn entries(text: &str, environment: impl Fn(&str) -> Option<String>) 
         if !line.trim().is_empty() && !line.trim_start().starts_with(['#', ';']) {
             let (name, value) = assignment(line);
             let value = value.ok_or(ASSIGNMENT).and_then(|value| {
-                let lookup = |name: &str| environment(name).or_else(|| before.get(name).cloned());
+                let lookup = |name: &str| match environment(name) {
+                    Some(text) => Some((text, Ambiguity::None)),
+                    None => before.get(name).cloned(),
+                };
                 let mut reader = Reader { rest: &rest[line.len() - value.len()..], lookup, value: Value::default() };
                 reader.read()?;
                 length = rest.len() - reader.rest.len();
                 Ok(reader.value)
             });
             if let Ok(value) = &value {
-                before.insert(name.to_owned(), value.text.clone());
+                before.insert(name.to_owned(), (value.text.clone(), value.ambiguity));
             }
             found.push(Entry { line: number, text: line.to_owned(), name: name.to_owned(), value });
         }
@@ -97,7 +115,7 @@ struct Reader<'a, F> {
     value: Value,
 }
 
-impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
+impl<F: Fn(&str) -> Option<(String, Ambiguity)>> Reader<'_, F> {
     fn read(&mut self) -> Result<(), &'static str> {
         let blanks = self.rest.len() - self.rest.trim_start_matches(is_blank).len();
         self.skip(blanks);
@@ -116,11 +134,17 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
                 }
                 '#' if is_first => {
                     let is_text = blanks == 0 && after.starts_with(|next: char| !next.is_whitespace());
-                    self.value.doubt = is_text.then_some(COMMENT);
+                    if is_text {
+                        self.value.doubt = Some(COMMENT);
+                        self.mark(Ambiguity::InSecret);
+                    }
                     break;
                 }
                 '\'' | '"' => self.quoted(letter, is_first)?,
-                '\\' => self.escaped()?,
+                '\\' => {
+                    self.mark(Ambiguity::InSecret);
+                    self.escaped()?;
+                }
                 '$' => self.variable()?,
                 letter => self.push(letter),
             }
@@ -139,10 +163,24 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
         self.skip(letter.len_utf8());
     }
 
-    /// Reads a quoted section. A quote in the middle of a value is literal if it has no partner on the same line.
+    fn mark(&mut self, ambiguity: Ambiguity) {
+        self.value.ambiguity = self.value.ambiguity.max(ambiguity);
+    }
+
+    /// Appends the value of a variable.
+    fn insert(&mut self, (text, ambiguity): (String, Ambiguity)) {
+        self.value.text.push_str(&text);
+        self.value.is_composed = true;
+        self.mark(ambiguity);
+    }
+
+    /// Reads a quoted section. A quote in the middle of a value is literal if it has no partner on the same line, not
+    /// counting a comment.
     fn quoted(&mut self, quote: char, is_first: bool) -> Result<(), &'static str> {
         let line = self.rest.split('\n').next().unwrap_or_default();
-        if !is_first && !line[1..].contains(quote) {
+        let is_in_word = self.value.text.ends_with(char::is_alphanumeric);
+        let partners = if is_in_word { line.split(" #").next().unwrap_or_default() } else { line };
+        if !is_first && !partners[1..].contains(quote) {
             self.push(quote);
             return Ok(());
         }
@@ -157,6 +195,11 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
             }
         }
         self.skip(1);
+        if is_in_word || self.rest.starts_with(char::is_alphanumeric) {
+            self.mark(Ambiguity::Always);
+        } else if !is_first || !is_end_of_value(self.rest) {
+            self.mark(Ambiguity::InSecret);
+        }
         // A quote on a later line closes the value only if whitespace or the end of the file follows. Otherwise it
         // probably opens another value, and the closing quote was forgotten.
         let is_on_line = self.rest.len() >= line_end;
@@ -186,24 +229,27 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
             if name.is_empty() || inner.contains(['\n', '$']) || (default.is_none() && !other.is_empty()) {
                 return Err(VARIABLE);
             }
-            let set = (self.lookup)(name).filter(|text| !(text.is_empty() && other.starts_with(':')));
-            if set.is_none() && default.is_none() {
-                self.value.doubt = Some(UNSET);
+            let set = (self.lookup)(name).filter(|(text, _)| !(text.is_empty() && other.starts_with(':')));
+            match (set, default) {
+                (Some(set), _) => self.insert(set),
+                (None, Some(default)) => self.value.text.push_str(default),
+                (None, None) => self.value.doubt = Some(UNSET),
             }
-            self.value.is_composed |= set.is_some();
-            self.value.text.push_str(&set.unwrap_or_else(|| default.unwrap_or_default().to_owned()));
             self.skip(inner.len() + "${}".len());
             return Ok(());
         }
         let name = &after[..name_length(after, "")];
-        match (self.lookup)(name).filter(|_| !name.is_empty()) {
-            Some(text) => {
-                self.value.text.push_str(&text);
-                self.value.is_composed = true;
+        // Shells set `_` for every program that they start, so `$_` in a password would always be replaced.
+        match (self.lookup)(name).filter(|_| !matches!(name, "" | "_")) {
+            Some(set) => {
+                self.insert(set);
                 self.skip(1 + name.len());
             }
             None if self.value.text.is_empty() && !name.is_empty() && is_end(&after[name.len()..]) => {
                 self.value.doubt = Some(UNSET);
+                if name.contains(char::is_lowercase) {
+                    self.mark(Ambiguity::InSecret);
+                }
                 self.skip(1 + name.len());
             }
             None => {
@@ -220,8 +266,12 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
 
 /// Returns whether the value ends at the start of `text`, apart from a closing quote or a comment.
 fn is_end(text: &str) -> bool {
+    is_end_of_value(text.strip_prefix('"').unwrap_or(text))
+}
+
+/// Returns whether the first line of `text` has nothing but blanks and a comment.
+fn is_end_of_value(text: &str) -> bool {
     let rest = text.split('\n').next().unwrap_or_default();
-    let rest = rest.strip_prefix('"').unwrap_or(rest);
     rest.trim().is_empty() || rest.trim_start_matches(is_blank).starts_with('#') && rest.starts_with(is_blank)
 }
 
@@ -304,8 +354,8 @@ mod tests {
             assert_eq!(value(written), Err(expected), "{written}");
         }
         let found = read("A=x${NOWHERE}y\nB=${A}");
-        assert_eq!(found[0].value, Ok(Value { text: "xy".into(), is_composed: false, doubt: Some(UNSET) }));
-        let copied = Value { text: "xy".into(), is_composed: true, doubt: None };
+        assert_eq!(found[0].value, Ok(Value { text: "xy".into(), doubt: Some(UNSET), ..Value::default() }));
+        let copied = Value { text: "xy".into(), is_composed: true, ..Value::default() };
         assert_eq!(found[1].value, Ok(copied), "of a line before");
         let doubts = read("A=#abc\nB=# abc\nC= #abc\nD=$NOWHERE\nE=a$NOWHERE");
         let doubts = doubts.iter().map(|entry| entry.value.as_ref().unwrap().doubt).collect::<Vec<_>>();

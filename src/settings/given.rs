@@ -9,7 +9,7 @@ use std::{
 use ringhold_model::text;
 
 use super::{
-    env_file::{Entry, Value, entries},
+    env_file::{Ambiguity, Entry, Value, entries},
     error::{SettingError, SettingErrors},
     names::no_such,
     variables::{Secrecy, Variable},
@@ -17,6 +17,9 @@ use super::{
 
 /// The settings file that is read unless `--env-file` names another.
 pub(crate) const ENV_FILE: &str = ".env";
+
+const QUOTED_AS_A_WHOLE: &str = "single quotes around the whole value, because programs disagree about the special characters \
+     in it; if it has a single quote, use double quotes, and a backslash before each \\, \" and $";
 
 /// The unparsed value and the source of every variable that the user has set.
 #[derive(Clone, Debug, Default)]
@@ -111,6 +114,7 @@ impl Given {
             (Some(variable), Ok(value)) if is_incomplete(variable, &value) => {
                 (Some(variable), "variables that are set: all or a part of the value is missing")
             }
+            (Some(variable), Ok(value)) if is_ambiguous(variable, &value) => (Some(variable), QUOTED_AS_A_WHOLE),
             (_, Ok(value)) => {
                 if let Some(doubt) = value.doubt.filter(|_| variable.is_some()) {
                     let place = origin.place();
@@ -216,6 +220,13 @@ impl Given {
 fn is_incomplete(variable: &Variable, value: &Value) -> bool {
     let needs_all_parts = variable.secrecy != Secrecy::Open || variable.places_data();
     value.doubt.is_some() && (variable.protects() || (needs_all_parts && !value.text.is_empty()))
+}
+
+/// Returns whether a value may have lost characters that are a part of it.
+fn is_ambiguous(variable: &Variable, value: &Value) -> bool {
+    // The headers for a collector are a list, whose parts are commonly quoted.
+    let may_hold_password = variable.secrecy != Secrecy::Open && !variable.name.ends_with("_HEADERS");
+    value.ambiguity >= if may_hold_password { Ambiguity::InSecret } else { Ambiguity::Always }
 }
 
 #[cfg(test)]

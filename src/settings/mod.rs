@@ -27,12 +27,17 @@ mod fastapi;
 mod given;
 mod initial;
 mod internal_tls;
+mod log_filter;
 mod machine;
+#[cfg(test)]
+#[path = "tests/misread.rs"]
+mod misread;
 mod names;
 #[cfg(test)]
 #[path = "tests/neglect.rs"]
 mod neglect;
 mod parse;
+mod paths;
 mod placeholders;
 mod provider;
 mod read;
@@ -48,6 +53,7 @@ pub(crate) use build::{REDIS_PORT, build, build_for};
 pub(crate) use given::{ENV_FILE, Given};
 pub(crate) use internal_tls::{cluster_secret, is_health_tls};
 pub(crate) use machine::Machine;
+pub(crate) use paths::{EXPANDED, needs_shell};
 pub(crate) use traces::unsupported as unsupported_trace_variables;
 pub(crate) use types::{
     CertificateSource, DevRedisPort, InternalTls, LogFormat, LogSettings, NodeSettings, RouterSettings, Sampler,

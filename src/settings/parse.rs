@@ -27,8 +27,15 @@ pub(crate) fn version(text: &str) -> Option<String> {
 pub(crate) fn host(text: &str) -> Option<String> {
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
-    let is_host = bare.parse::<std::net::IpAddr>().is_ok() || (!bare.is_empty() && bare.bytes().all(is_name));
+    let has_labels = !bare.is_empty() && !bare.starts_with('.') && !bare.contains("..");
+    let is_host = bare.parse::<std::net::IpAddr>().is_ok() || (has_labels && bare.bytes().all(is_name));
     is_host.then(|| bare.to_owned())
+}
+
+/// Parses a host, or a domain with a dot in front, into the form in which a router compares it.
+pub(crate) fn allowed_host(text: &str) -> Option<String> {
+    let (dot, name) = text.split_at(text.starts_with('.').into());
+    Some(format!("{dot}{}", host(name)?.trim_end_matches('.').to_ascii_lowercase()))
 }
 
 /// Validates `host:port`. An IPv6 address must be in brackets.
@@ -50,7 +57,8 @@ pub(crate) fn list<T>(text: &str, one: impl Fn(&str) -> Option<T>) -> Option<Vec
     parse(text, &[]).or_else(|| parse(text.trim().strip_prefix('[')?.strip_suffix(']')?, &['"', '\'']))
 }
 
-/// Parses a CORS origin (scheme, host and optional port, without a path), or `*`.
+/// Parses a CORS origin (scheme, host and optional port, without a path), or `*`. A default port is removed, because
+/// browsers omit it.
 pub(crate) fn origin(text: &str) -> Option<String> {
     if text == "*" {
         return Some(text.to_owned());
@@ -59,7 +67,10 @@ pub(crate) fn origin(text: &str) -> Option<String> {
     let is_scheme = scheme.starts_with(|c: char| c.is_ascii_alphabetic())
         && scheme.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'+' | b'-' | b'.'));
     let is_place = host_port(place).is_some() || host(place).is_some();
-    (is_scheme && is_place).then(|| text.to_ascii_lowercase())
+    let origin = text.to_ascii_lowercase();
+    let default_port = if origin.starts_with("https:") { ":443" } else { ":80" };
+    let short = origin.strip_suffix(default_port).filter(|_| origin.starts_with("http"));
+    (is_scheme && is_place).then(|| short.unwrap_or(&origin).to_owned())
 }
 
 /// Validates that a URL has one of `schemes`, a non-empty remainder and no whitespace.

@@ -126,7 +126,7 @@ const fn hidden(variable: Variable, secrecy: Secrecy) -> Variable {
 const BOOLEAN: &str = "true or false (also 1/0, yes/no, on/off)";
 const COUNT: &str = "a whole number, 0 or more (0: no limit)";
 const SECRET: &str = "text without control characters";
-const PATH: &str = "a path";
+pub(super) const PATH: &str = "a path";
 const CLAIM: &str = "the name of a claim, or a path such as realm_access.roles";
 const HOST_PORT: &str = "host:port, such as 127.0.0.1:7400 or node-1:7400";
 const HOST_PORTS: &str = "host:port, several separated by commas, such as node-1:7400,node-2:7400";
@@ -193,7 +193,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_JWT_ROLE_SCOPES", "cache-jwt-role-scopes", ""], ROUTER_ROLES, "Scopes that the provider's roles grant; other roles grant nothing", "pairs of a role and a scope, separated by commas, such as viewer=read,editor=read,editor=write"),
     open(["RINGHOLD_TRUSTED_PROXIES", "trusted-proxies", ""], ROUTER_ROLES, "Proxies whose X-Forwarded-For header gives the address of a REST client", "IP addresses or networks such as 10.0.0.0/8, or host names, separated by commas"),
     open(["ALLOWED_ORIGINS", "allowed-origins", "http://localhost:3000"], ROUTER_ROLES, "Origins that browsers may call from (CORS)", "* or origins such as http://localhost:3000, several separated by commas, without a path"),
-    open(["ALLOWED_HOSTS", "allowed-hosts", ""], ROUTER_ROLES, "Host names, besides localhost and IP addresses, under which browsers may call a router without authentication", "host names such as cache.example.com, several separated by commas, without a port"),
+    open(["ALLOWED_HOSTS", "allowed-hosts", ""], ROUTER_ROLES, "Host names, besides localhost and IP addresses, under which browsers may call a router without authentication", "host names such as cache.example.com, or .example.com for a domain and all names in it, several separated by commas, without a port"),
     open(["CACHE_STRICT_HOSTS", "cache-strict-hosts", "false"], ROUTER_ROLES, "Reject all clients that use a host name outside ALLOWED_HOSTS, not only browsers", BOOLEAN),
     open(["RATE_LIMIT_PER_MINUTE", "rate-limit-per-minute", "0"], ROUTER_ROLES, "Requests per minute that one caller may make, across all routers; 0: no limit", "a whole number from 0 to 4294967295 (0: no limit)"),
     open(["TLS_CERT_FILE", "tls-cert-file", ""], ROUTER_ROLES, "Certificate of the API with its chain, PEM; the API then speaks TLS only", PATH),
@@ -212,7 +212,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_REQUEST_TIMEOUT_MS", "cache-request-timeout-ms", "5000"], ROUTER_ROLES, "Timeout of a request", "milliseconds, or a time such as 5s, from 1ms to 1h"),
     open(["RINGHOLD_IDLE_TIMEOUT_MS", "idle-timeout-ms", "620000"], ROUTER_ROLES, "How long a client's connection may be idle; must be longer than the idle timeout of any proxy", "milliseconds, or a time such as 10m, from 1s to 1d"),
     open(["RINGHOLD_SHUTDOWN_DELAY_MS", "shutdown-delay-ms", "0"], &[Role::Router, Role::Show], "How long a stopping router keeps serving while /readyz returns 503", "milliseconds, or a time such as 5s, from 0 to 10m"),
-    open(["RUST_LOG", "rust-log", "info"], ALL, "Log filter, such as warn or info,ringhold_raft=debug", "a filter such as info or warn,ringhold=debug"),
+    open(["RUST_LOG", "rust-log", "info"], ALL, "Log filter, such as warn or info,ringhold_raft=debug", "one of off, error, warn, info, debug, trace, or a filter such as warn,ringhold=debug"),
     open(["RINGHOLD_LOG_FORMAT", "log-format", "auto"], ALL, "Format of the log; auto: text on a terminal and in dev, else json", "one of auto, text, json"),
     open(["OTEL_SDK_DISABLED", "otel-sdk-disabled", "false"], ALL, "Create no traces", "true or false"),
     open(["OTEL_TRACES_EXPORTER", "otel-traces-exporter", "otlp"], ALL, "Exporter of traces; none: no traces", "otlp or none"),

@@ -4,7 +4,7 @@ use super::{Given, Role, Settings, build_for};
 
 const KEY: &str = "CACHE_API_KEY=4f6c1d0e9b7a42c58d3e";
 
-fn start(role: Role, file: &str, environment: &[(&str, &str)]) -> Result<Settings, String> {
+pub(super) fn start(role: Role, file: &str, environment: &[(&str, &str)]) -> Result<Settings, String> {
     let (path, mut given) = (tempfile::NamedTempFile::new().expect("a file"), Given::default());
     std::fs::write(&path, file).expect("it is written");
     given.add_file(path.path()).expect("it is read");
@@ -12,7 +12,7 @@ fn start(role: Role, file: &str, environment: &[(&str, &str)]) -> Result<Setting
     build_for(role, &given).map_err(|errors| errors.to_string())
 }
 
-fn dev(file: &str, environment: &[(&str, &str)]) -> Settings {
+pub(super) fn dev(file: &str, environment: &[(&str, &str)]) -> Settings {
     start(Role::Dev, file, environment).unwrap_or_else(|errors| panic!("{file} {environment:?}: {errors}"))
 }
 
