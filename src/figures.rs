@@ -1,5 +1,5 @@
 //! Formats the API's numbers for people, by the names of their fields: sizes and times get units, and percentages and
-//! rates are rounded. Only a terminal gets these forms, so that scripts keep reading plain numbers.
+//! rates are rounded. Only a terminal gets units, so that scripts keep reading plain numbers.
 
 use std::io::{IsTerminal, stdout};
 
@@ -8,6 +8,21 @@ use crate::units::{bytes, span};
 /// Returns whether standard output is a terminal. Unit tests check the piped form, wherever they run.
 pub(crate) fn is_for_people() -> bool {
     !cfg!(test) && stdout().is_terminal()
+}
+
+/// Formats the number `text` in the field with the dotted `path` for standard output. Returns `None` if it must be shown as
+/// it is, as the value and the metadata of an item must.
+pub(crate) fn figure(path: &str, text: &str) -> Option<String> {
+    if path.split('.').any(|name| matches!(name, "value" | "metadata")) {
+        return None;
+    }
+    is_for_people().then(|| for_people(path, text)).flatten().or_else(|| rounded(text))
+}
+
+/// Rounds a number to two decimals. Returns `None` for a whole number and for any other text.
+fn rounded(text: &str) -> Option<String> {
+    let number: f64 = text.parse().ok().filter(|_| text.contains(['.', 'e']))?;
+    Some(format!("{number:.2}"))
 }
 
 /// Formats the number `text`, which is the value of the field with the dotted `path`. Returns `None` if it is not a number

@@ -9,7 +9,7 @@ use serde_json::value::RawValue;
 use crate::{
     failure::Failure,
     fields::Fields,
-    figures::{for_people, is_for_people},
+    figures::{figure, is_for_people},
     terminal::{Escaping, is_terminal_control},
 };
 
@@ -64,7 +64,7 @@ fn flatten<'a>(
         } else if let Some(items) = objects(value) {
             lists.push((path, items));
         } else {
-            let text = is_for_people().then(|| for_people(&path, value.get())).flatten();
+            let text = figure(&path, value.get());
             rows.push((path, text.unwrap_or_else(|| cell(value))));
         }
     }
@@ -92,7 +92,8 @@ pub(crate) fn list(items: &[Fields<'_>], columns: &[&str]) -> String {
     let cell_at =
         |row: &[(String, String)], path: &str| row.iter().find(|(own, _)| own == path).map(|(_, cell)| cell.clone());
     let cells = |row: &Vec<(String, String)>| paths.iter().map(|path| cell_at(row, path).unwrap_or_default()).collect();
-    let header: Vec<_> = paths.iter().map(|path| path.strip_prefix("statistics.").unwrap_or(path)).collect();
+    let heading = |path: &&str| path.trim_start_matches("statistics.").replace("operations_per_second.", "ops/s.");
+    let header: Vec<_> = paths.iter().map(heading).collect();
     table(&header, rows.iter().map(cells).collect())
 }
 
@@ -156,6 +157,12 @@ mod tests {
             r#"{"leader": 1, "ranges": {"ok": 3}, "none": [], "nodes": [{"id": 1}, {"id": 2, "at": {"zone": "eu"}}]}"#,
         );
         assert_eq!(text, " leader     1\n ranges.ok  3\n none       []\n\nnodes:\n ID  AT.ZONE\n 1\n 2   eu", "{text}");
+    }
+
+    #[test]
+    fn figures_are_rounded_but_stored_values_are_not() {
+        let text = shown(r#"{"hit_rate": 92.08250166333998, "gain": -1.23456, "items": 7, "value": {"pi": 3.14159}}"#);
+        assert_eq!(text, " hit_rate  92.08\n gain      -1.23\n items     7\n value.pi  3.14159");
     }
 
     #[test]

@@ -61,7 +61,7 @@ fn capacity_text(capacity: &Fields<'_>) -> String {
     };
     match capacity.number("replicas") {
         Some(replicas @ 2..) => {
-            format!("capacity: {amount} (each item has {replicas} replicas, which all count against the limits)")
+            format!("capacity: {amount}\n(each item has {replicas} replicas, which all count against the limits)")
         }
         _ => format!("capacity: {amount}"),
     }
@@ -85,21 +85,24 @@ pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Res
         *minutes = active.as_deref().unwrap_or(minutes);
     }
     print_line(&match response.list("backends") {
-        Ok(backends) if is_for_people() => backends_text(fields, backends),
-        _ => describe(&fields),
+        Ok(backends) => backends_text(fields, backends),
+        Err(_) => describe(&fields),
     })?;
     response.print_warnings();
     response.warn_if_incomplete();
     Ok(())
 }
 
-/// Formats the backends for a terminal, with a row for each operation instead of seven columns.
+/// Formats the backends, with a row for each operation instead of seven columns, and a table of their errors.
 fn backends_text(mut report: Fields<'_>, mut backends: Vec<Fields<'_>>) -> String {
     report.0.retain(|(name, _)| name != "backends");
-    let mut sections = Vec::new();
+    let (mut sections, mut errors) = (Vec::new(), Vec::new());
     for backend in &mut backends {
         let operations = backend.get("operations").and_then(Fields::of).unwrap_or_default();
-        backend.0.retain(|(name, _)| name != "operations");
+        if let Some((name, counts)) = backend.get("backend").zip(backend.get("errors").and_then(Fields::of)) {
+            errors.push(Fields([vec![("backend".into(), name)], counts.0].concat()));
+        }
+        backend.0.retain(|(name, _)| name != "operations" && name != "errors");
         let names: Vec<_> = operations.0.iter().filter_map(|(name, _)| to_raw_value(name).ok()).collect();
         let rows = names.iter().zip(&operations.0).filter_map(|(name, (_, figures))| {
             Some(Fields([vec![("operation".into(), &**name)], Fields::of(figures)?.0].concat()))
@@ -110,7 +113,8 @@ fn backends_text(mut report: Fields<'_>, mut backends: Vec<Fields<'_>>) -> Strin
         }
     }
     let overview = [describe(&report), format!("backends:\n{}", list(&backends, &[]))];
-    overview.into_iter().chain(sections).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n")
+    let errors = (!errors.is_empty()).then(|| format!("errors:\n{}", list(&errors, &[])));
+    overview.into_iter().chain(errors).chain(sections).filter(|text| !text.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
 /// Returns a list of minutes without those that had no operations, evictions or expiries.

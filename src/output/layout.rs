@@ -11,13 +11,18 @@ use crate::figures::is_for_people;
 
 /// The spaces around each cell.
 const PADDING: usize = 2;
+/// The width of a terminal that does not know its size.
+const USUAL_WIDTH: usize = 80;
 /// The width below which no column is wrapped.
 const WRAPPED_MIN: usize = 32;
 
-/// Returns the number of columns of the terminal on standard output, if there is one that knows its size.
+/// Returns the number of columns of the terminal on standard output. If there is none, or it does not know its size,
+/// `COLUMNS` may give the width, as `watch` does for the programs that it shows.
 pub(super) fn terminal_width() -> Option<usize> {
-    let size = is_for_people().then(|| rustix::termios::tcgetwinsize(stdout()).ok())??;
-    (size.ws_col > 0).then_some(size.ws_col.into())
+    let size = is_for_people().then(|| rustix::termios::tcgetwinsize(stdout()).ok()).flatten();
+    let given = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
+    let usual = is_for_people().then_some(USUAL_WIDTH);
+    [size.map(|size| size.ws_col.into()), given, usual].into_iter().flatten().find(|width| *width > 0)
 }
 
 /// Renders rows within `width` columns, or each on one line if there is no limit.

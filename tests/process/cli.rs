@@ -84,6 +84,7 @@ async fn every_command_works_against_a_running_cluster() {
     one_load(&cli);
     conditions(&cli);
     lists(&cli);
+    looks::tables(&cli);
     files::whole_caches(&cli, &api).await;
     files::exports_in_a_folder(&cli).await;
     files::of_others(&cli);

@@ -87,3 +87,20 @@ pub(super) fn bench(cli: &Cli<'_>) {
     assert_eq!(keys(), before, "it removes what it stored");
     assert!(cli.fails(1, &["bench", "--backend", "redis"]).contains("redis"));
 }
+
+/// Checks that the tables in a pipe are rounded, and fit the width in `COLUMNS`.
+pub(super) fn tables(cli: &Cli<'_>) {
+    let topics =
+        ["backends", "hot-keys", "access-patterns", "memory", "timeline"].map(|topic| format!("analytics {topic}"));
+    for line in topics.iter().map(String::as_str).chain(["stats", "top", "cluster namespaces", "cluster nodes", "keys"])
+    {
+        let words: Vec<_> = line.split(' ').collect();
+        let output = command(cli.folder, &words).env("RINGHOLD_URL", cli.url).env("COLUMNS", "100").output();
+        let text = succeeded(&words, &output.expect("the binary starts"));
+        assert!(text.lines().all(|line| line.chars().count() <= 100), "{line}:\n{text}");
+        let numbers = text.split_whitespace().filter(|word| word.parse::<f64>().is_ok());
+        assert!(numbers.filter_map(|number| number.split_once('.')).all(|(_, digits)| digits.len() <= 2), "{text}");
+    }
+    let backends = cli.ok(&["analytics", "backends"]);
+    assert!(backends.lines().all(|line| line.split_whitespace().count() <= 8), "{backends}");
+}

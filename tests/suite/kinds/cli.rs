@@ -156,7 +156,7 @@ async fn tables_fit_a_terminal_and_keep_their_lines_in_a_pipe() {
         assert!(shown.lines().all(|line| line.chars().count() <= 80), "{line}:\n{shown}");
     }
     assert_eq!(printed(api, &["cluster", "nodes"]).lines().count(), 2);
-    assert!(printed(api, &["analytics", "backends"]).contains("OPERATIONS.SET.P99_US"));
+    assert!(printed(api, &["analytics", "backends"]).contains("\n OPERATION  COUNT  MEAN_US"));
     assert!(printed(api, &["health", api.base()]).starts_with('{'));
 }
 
