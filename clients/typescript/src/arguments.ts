@@ -1,5 +1,6 @@
 /** Checks arguments at run time, because plain JavaScript has no compiler to do it, and an ignored argument can delete the wrong keys. */
 
+import { hidesItsContent, isPlainObject } from './json.js';
 import { forOneKey, forSelections, forSettings, forWrites, type Rule } from './unknown-options.js';
 import type { Warn } from './warnings.js';
 
@@ -14,7 +15,8 @@ type Check = (value: unknown, name: string, context: Context) => unknown;
 
 function refuse(name: string, expected: string, value: unknown): never {
   // The value may be a secret, so only its type is named.
-  const type = value === null || Number.isNaN(value) ? `${value}` : Array.isArray(value) ? 'array' : typeof value;
+  const isInstance = isObject(value) && !isPlainObject(value);
+  const type = value === null || Number.isNaN(value) ? `${value}` : isInstance ? value.constructor?.name : typeof value;
   throw new TypeError(`${name} must be ${expected} (got ${type})`);
 }
 
@@ -38,7 +40,10 @@ const isTags = (value: unknown) => isText(value) || isTexts(value);
 const any: Check = (value) => value;
 const text = is('a string', isText);
 const flag = is('true or false', (value) => typeof value === 'boolean');
-const number = is('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
+const count = is(
+  'a whole number from 0',
+  (value) => value === Infinity || (Number.isInteger(value) && Number(value) >= 0),
+);
 const finite = is('a finite number', Number.isFinite);
 const callable = is('a function', (value) => typeof value === 'function');
 const key = is('a string or a Uint8Array', (value) => isText(value) || value instanceof Uint8Array);
@@ -55,7 +60,15 @@ const setting: Check = (value, name) => {
   return typeof amount === 'number' && amount >= 0 ? amount : refuse(name, 'a number from 0', value);
 };
 
-const isRecord = (value: unknown) => isObject(value) && !(Symbol.iterator in value) && typeof value.then !== 'function';
+/** Built-in objects, such as a RegExp or a Date, keep their content outside their properties, so they would pass for `{}`. */
+const isRecord = (value: unknown): value is Record<string, unknown> =>
+  isObject(value) &&
+  (isPlainObject(value) || Object.prototype.toString.call(value) === '[object Object]') &&
+  !(Symbol.iterator in value) &&
+  typeof value.then !== 'function';
+
+/** An instance of a class whose content is private would pass for `{}` too. */
+const hasFields = (value: unknown) => isRecord(value) && !hidesItsContent(value);
 
 /** An application's own settings may use these names for other things. With a value of another type, the option is unknown. */
 const COMMON_NAMES = new Map<string, (value: unknown) => boolean>([
@@ -70,8 +83,9 @@ function options(checks: Record<string, Check>, rule: Rule, ...required: string[
   return (value, name, context) => {
     const given: Record<string, unknown> = Object(value);
     const names = all.filter((field) => given[field] == null || (COMMON_NAMES.get(field)?.(given[field]) ?? true));
-    const hasStaticOptions = typeof value === 'function' && names.some((field) => field in value);
-    if (!isRecord(value) && !hasStaticOptions)
+    // Options may also be getters, or the static fields of a class.
+    const hasOptions = (isRecord(value) || typeof value === 'function') && names.some((field) => field in given);
+    if (!hasFields(value) && !hasOptions)
       return refuse(name, `an object such as { ${names.slice(0, 2).join(', ')} }`, value);
     for (const field of Object.keys(given)) {
       if (names.includes(field) || given[field] === undefined) continue;
@@ -103,9 +117,8 @@ const entries: Check = (value, name) => {
 };
 
 const fields: Check = (value, name, context) => {
-  if (!isObject(value) || 'then' in Object(Object.getPrototypeOf(value)))
-    return refuse(name, 'an object or pairs', value);
-  return Symbol.iterator in value ? entries(value, name, context) : value;
+  if (isObject(value) && Symbol.iterator in value) return entries(value, name, context);
+  return hasFields(value) ? value : refuse(name, 'an object or pairs', value);
 };
 
 const serializer = is(
@@ -123,8 +136,19 @@ const item = { ttl: finite, staleTtl: finite, tags, lease: any, ...storage };
 const loadTags = is('an array of strings', (value) => isText(value) || Array.isArray(value));
 const load = { ttl: any, staleTtl: any, tags: loadTags, lease: any, serializer, ...storage };
 const change = some({ ttl: finite });
-const range = some({ limit: number, reverse: flag }, forOneKey);
-const amount = optional(number);
+const range = some({ limit: count, reverse: flag }, forOneKey);
+const amount = optional(finite);
+
+/** Without a pattern, `clear` deletes everything. So what may be a criterion that the caller has failed to find is refused. */
+const clearing: Check = (value, name, context) => {
+  const checked = options(selection, forSelections)(value, name, context);
+  const given = value as Record<string, unknown>;
+  const missing = ['pattern', ...Object.keys(given)].find(
+    (field) => field !== 'backend' && field in given && given[field] == null,
+  );
+  if (!missing || given.pattern != null) return checked;
+  throw new TypeError(`${name} has no value for ${missing}; give a pattern, or call clear() to delete all items`);
+};
 
 const OPERATIONS = new Map<unknown, Check>(
   Object.entries<Record<string, Check>>({
@@ -185,11 +209,11 @@ const ASYNC_METHODS: Record<string, Check[]> = {
   deleteMany: [keys, inBackend],
   transact: [operations],
   invalidate: [options({ tags, ...selection }, forSelections)],
-  clear: [some(selection, forSelections)],
+  clear: [clearing],
   stats: [inBackend],
   getConfig: [inBackend],
   // The router refuses the fields that it does not know.
-  updateConfig: [is('an object such as { defaultTtl }', isRecord)],
+  updateConfig: [is('an object such as { defaultTtl }', hasFields)],
   warm: [fields, some({ ttl: finite, backend: text }, () => 'a warm-up cannot apply')],
   warmFrom: [text, some({ ...selection, itemsPerSecond: finite }, () => 'a warm-up cannot apply')],
   getOrLoad: [key, callable, options(load, forWrites)],
@@ -230,6 +254,8 @@ export function checkArguments<C extends object>(prototype: C, contextOf: (clien
     const labels = checks.map((_, at) => `Argument ${at + 1} of ${name}`);
     function call(this: C, ...given: unknown[]): unknown {
       const args = isArrayCallback(given) ? given.slice(0, 1) : given;
+      // Only a call without any argument means all items.
+      if (name === 'clear' && args.length === 0) return method.call(this);
       if (args.some((value, at) => at >= checks.length && value !== undefined))
         throw new TypeError(
           `${name} takes ${checks.length} argument${checks.length === 1 ? '' : 's'}, not ${args.length}`,

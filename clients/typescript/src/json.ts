@@ -54,7 +54,7 @@ export function checkJson(value: unknown, onConversion?: OnConversion): void {
 }
 
 /** An instance of a class is stored as its properties, unless what it holds is elsewhere, as with a Map, an Error or a Promise. */
-function hidesItsContent(item: object): boolean {
+export function hidesItsContent(item: object): boolean {
   if (isPlainObject(item)) return false;
   if (item instanceof Error || typeof (item as { then?: unknown }).then === 'function') return true;
   if (Symbol.iterator in item) return !iteratesOverProperty(item as Iterable<unknown>);

@@ -6,6 +6,7 @@ from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeV
 
 import httpx
 
+from ._arguments import check
 from ._credential import ApiKey, Credential
 from ._decorator import Cached, Tags, decorator
 from ._encoding import Backend, Key, Metadata, Strategy, encode_key, tag_list
@@ -51,6 +52,7 @@ class _Core(Structures, Raw, Loading, Management, Transfer):
         self._is_async = is_async
         if unknown := options.keys() - Options.__annotations__.keys():
             raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
+        check("Client", options.items())
         urls = [url.strip() for url in urls.split(",")] if isinstance(urls, str) else urls
         if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
             raise ValueError("give the URL of at least one router, starting with http:// or https://")
@@ -119,6 +121,7 @@ class AsyncClient(_Core):
         metadata: Metadata | None = None,
     ) -> T:
         """Works like `Client.get_or_load`. A stale value is refreshed in a background task."""
+        check("get_or_load", locals().items())
         value: T = await self._load(
             key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer), backend, strategy, metadata), tag_list(tags)
         )
@@ -196,6 +199,7 @@ class Client:
         down, the loader's result is returned. Bytes and JSON values are cached, and are returned as JSON would restore them. Other
         results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
         """
+        check("get_or_load", locals().items())
         value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer), backend, strategy, metadata), tag_list(tags))
         return value
 

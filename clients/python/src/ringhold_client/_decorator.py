@@ -6,6 +6,7 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
+from ._arguments import check
 from ._encoding import Key, given, tag_list
 from ._errors import RingholdError
 from ._keys.default import DefaultKey, NoKey
@@ -41,6 +42,7 @@ def decorator(
 ) -> Callable[[Any], Any]:
     if key is not None and not callable(key):
         raise TypeError(f"key must be a function of the arguments, not a {type(key).__name__}")
+    check("cached", (options if callable(tags) else options | {"tags": tags}).items())
     fixed_tags = [] if callable(tags) else tag_list(tags)
     own_codec = None if serializer is None else SerializerCodec(serializer)
 

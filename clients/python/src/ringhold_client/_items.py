@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Itera
 from contextlib import contextmanager
 from typing import Any, TypeVar
 
+from ._arguments import checked
 from ._encoding import (
     Backend,
     Item,
@@ -41,8 +42,11 @@ K = TypeVar("K", bound=Key)
 PAGE_SIZE = 1000
 _RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
 _MISS = {"found": False}
+_EVERYTHING: Any = ...
+"""Stands for a pattern that was left out. None may be a pattern that the caller has failed to find."""
 
 
+@checked
 class Items:
     _connection: PerProcess[tuple[Transport, LocalStore | None]]
 
@@ -186,9 +190,11 @@ class Items:
 
         return sum(await in_parts(possible, send, TAGS_MAX))
 
-    async def clear(self, *, pattern: str | None = None, backend: Backend | None = None) -> int:
+    async def clear(self, *, pattern: str = _EVERYTHING, backend: Backend | None = None) -> int:
         """Deletes the namespace's items, or those that match the glob, and returns about how many there were."""
-        return await self._delete_all("clear", None, **given(pattern=pattern, backend=backend))
+        if pattern is None:
+            raise TypeError("the argument pattern of clear must be a str, not None; to delete all items, leave it out")
+        return await self._delete_all("clear", None, **given(pattern=None if pattern is _EVERYTHING else pattern, backend=backend))
 
     async def keys(
         self, pattern: str | None = None, *, tag: str | None = None, backend: Backend | None = None

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import Any, Literal, NotRequired, TypedDict, Unpack
 
+from ._arguments import checked
 from ._encoding import Backend, Strategy, given, tag_list
 from ._items import Items
 from ._stats import BackendConfig, Stats
@@ -34,6 +35,7 @@ class ConfigChanges(TypedDict, total=False):
     compression_method: Literal["lz4", "dictionary"]
 
 
+@checked
 class Management(Items):
     async def stats(self, *, backend: Backend | None = None) -> Stats:
         """Returns the statistics of the namespace in one backend. They leave out the hits of in-process caches."""

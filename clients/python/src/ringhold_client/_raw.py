@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from urllib.parse import quote
 
+from ._arguments import checked
 from ._encoding import Backend, Key, Strategy, encode_key, given, key_path, tag_list
 from ._errors import api_error
 from ._http.messages import Response
@@ -26,6 +27,7 @@ class RawItem:
     """Changes with every write. Pass it as `if_version` to write only if nobody else has."""
 
 
+@checked
 class Raw(Items):
     async def set_raw(
         self,

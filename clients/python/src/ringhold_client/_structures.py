@@ -4,6 +4,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal
 
+from ._arguments import checked
 from ._encoding import Key, decode_text, encode_key, encode_member, given, key_path
 from ._errors import api_error
 from ._items import PAGE_SIZE, Items, K
@@ -12,6 +13,7 @@ from ._parts import in_parts
 Side = Literal["left", "right"]
 
 
+@checked
 class Structures(Items):
     """Each change is atomic, and takes up to 1,000 members. Its `ttl` is that of the whole structure, which otherwise keeps its own.
 

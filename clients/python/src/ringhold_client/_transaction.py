@@ -3,10 +3,12 @@
 from collections.abc import Iterable
 from typing import Any, Self
 
+from ._arguments import checked
 from ._encoding import Backend, Key, Metadata, Strategy, encode_key, encode_value, given, item_options
 from ._variants import Variant, marked, variant_of
 
 
+@checked
 class Transaction:
     """Operations that `transact` applies together or not at all. If a condition does not hold, it raises `ConflictError`."""
 

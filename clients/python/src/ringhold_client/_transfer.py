@@ -5,6 +5,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
+from ._arguments import checked
 from ._encoding import Backend, Item, Key, decode_json, decode_text, encode_key, encode_value, given, item_fields, key_path
 from ._errors import BatchError, RingholdError, api_error, batch_error
 from ._http.messages import Response
@@ -36,6 +37,7 @@ class ExportedItem(Item):
     """The item with all its fields as JSON, in the form that an import reads."""
 
 
+@checked
 class Transfer(Items):
     async def warm(self, values: Mapping[K, object], *, ttl: int | None = None, backend: Backend | None = None) -> WarmResult:
         """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail or do not fit."""
