@@ -1,8 +1,6 @@
-"""Calls that share a default key and may have different results, and the keys of earlier releases."""
+"""Calls that share a default key and may have different results."""
 
 import asyncio
-import collections
-import hashlib
 import logging
 import os
 import pickle
@@ -19,9 +17,9 @@ from typing import Any
 
 import pydantic
 import pytest
-from harness import API_KEY, URL, api, fail
+from harness import fail
 
-from ringhold_client import AsyncClient, Client, ConflictError, Transaction
+from ringhold_client import Client, ConflictError, Transaction
 
 SCRIPT = """
 import os
@@ -59,14 +57,6 @@ class Search(pydantic.BaseModel, extra="allow"):
 
 def load(value: object) -> str:
     return os.urandom(8).hex()
-
-
-async def load_async(value: object) -> str:
-    return load(value)
-
-
-def key_of(name: str, description: str) -> str:
-    return f"{name}:{hashlib.sha256(description.encode()).hexdigest()[:32]}"
 
 
 def deploy(cache: Client, folder: Path) -> dict[str, Any]:
@@ -166,43 +156,3 @@ def test_a_batch_never_gives_one_object_the_value_of_another(blocking: Client, c
     cached, shops = blocking.cached(ttl=600)(load), {tenant: Shop("a", tenant) for tenant in ("ann", "bob")}
     blocking.set_many({cached.key(shop): tenant for tenant, shop in shops.items()})
     assert cached(shops["ann"]) != "bob" and "Use set" in caplog.text
-
-
-def test_keys_of_earlier_releases_are_deleted_but_never_read(blocking: Client, tmp_path: Path) -> None:
-    cached, script = blocking.cached(ttl=600)(load), deploy(blocking, tmp_path)["load"]
-    shop = type("Outlet", (Shop,), {"page": blocking.cached(ttl=600)(Shop.page)})("a", 1)
-    calls: list[tuple[Any, object, str]] = [
-        (script, 7, "dict('value':7)"),
-        (script, 7, f"{tmp_path.resolve()}/app.pydict('value':7)"),
-        (cached, Shop("a", 1), "dict('value':Shop('a'))"),
-        (cached, Shop("a", 1), "dict('value':Shop('a')+dict('_helper':1))"),
-        (cached, collections.OrderedDict(b=1, a=2), "dict('value':OrderedDict('a':2,'b':1))"),
-        (cached, type("UserId", (int,), {})(1), "dict('value':1)"),
-        (blocking.cached(ttl=600)(Shop("a", 1).page), 7, "dict('value':7)"),
-        (shop.page, 7, "dict('self':Outlet('a')+dict('_helper':1),'value':7)"),
-    ]
-    for function, argument, description in calls:
-        key = key_of(f"{function.__module__}.{function.__qualname__}", description)
-        blocking.set(key, "earlier")
-        assert function(argument) != "earlier"
-        assert function.invalidate(argument) and blocking.get(key) is None
-
-
-def test_an_async_function_deletes_the_keys_of_earlier_releases(namespace: str) -> None:
-    async def main() -> None:
-        async with AsyncClient(URL, api_key=API_KEY, namespace=namespace) as cache:
-            key = key_of("test_variants.load_async", "dict('value':OrderedDict('a':2,'b':1))")
-            await cache.set(key, "earlier")
-            assert await cache.cached(ttl=600)(load_async).invalidate(collections.OrderedDict(b=1, a=2))
-            assert await cache.get(key) is None
-
-    asyncio.run(main())
-
-
-def test_a_credential_need_not_allow_the_keys_of_earlier_releases(namespace: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    credential = api("POST", "keys", {"name": namespace, "scopes": ["read", "write"], "key_patterns": ["service.*"]})
-    (tmp_path / "service.py").write_text(SCRIPT)
-    monkeypatch.syspath_prepend(tmp_path)
-    with Client(URL, api_key=credential["api_key"], namespace=namespace) as cache:
-        cached = runpy.run_module("service", {"cache": cache}, "__main__")["load"]
-        assert cached(7) and cached.invalidate(7)

@@ -208,6 +208,9 @@ class Client:
     ) -> Any:
         return run(self._core._load(key, loader, settings, tags, variant))
 
+    def _delete_results(self, keys: list[Key], backend: Backend | None) -> bool:
+        return run(self._core._delete_results(keys, backend))
+
     def _warn(self, topic: Hashable, message: str) -> None:
         self._core._warn(topic, message)
 

@@ -1,18 +1,16 @@
 """The parts of `@cached` that both clients share."""
 
-import contextlib
 import functools
 import inspect
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
 
 from ._arguments import check
-from ._encoding import Key, given, tag_list
-from ._errors import RingholdError
+from ._encoding import Key, tag_list
 from ._keys.default import DefaultKey, NoKey
 from ._load import Settings
 from ._methods import Method, expect_object, is_method
-from ._obstacles import Obstacle, in_key, in_refusal
+from ._obstacles import Obstacle, in_key
 from ._results.codecs import Serializer, SerializerCodec, codec_of
 from ._variants import Variant
 
@@ -81,52 +79,21 @@ def decorator(
             expect_object(function, args)
             return key_of(*args, **kwargs)
 
-        def keys_to_delete(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key | Obstacle, list[str]]:
+        def key_to_delete(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> Key | Obstacle:
             expect_object(function, args)
-            return derive(args, kwargs)[0], key_of.earlier_keys(args, kwargs) if isinstance(key_of, DefaultKey) else []
+            return derive(args, kwargs)[0]
 
-        def delete(found: list[tuple[Key | Obstacle, list[str]]]) -> Any:
-            keys = [name for name, _ in found if not isinstance(name, Obstacle)]
+        def delete(found: list[Key | Obstacle]) -> Any:
+            keys = [name for name in found if not isinstance(name, Obstacle)]
             if not keys:
                 name = getattr(function, "__qualname__", "a function")
-                client._warn((name, "invalidate"), f"No result of {name} can be invalidated, because {found[0][0]!s}")
-            earlier_keys = {name for _, names in found for name in names}.difference(keys)
-            delete_one = functools.partial(client.delete, **given(backend=options["backend"]))
-            return (_delete_async if is_async else _delete)(delete_one, [name for name in keys if not in_key(name)], earlier_keys)
+                client._warn((name, "invalidate"), f"No result of {name} can be invalidated, because {found[0]!s}")
+            return client._delete_results([name for name in keys if not in_key(name)], options["backend"])
 
         wrapper: Any = functools.wraps(function)(call_async if is_async else call)
         wrapper.key = checked_key
-        wrapper.invalidate = lambda *args, **kwargs: delete([keys_to_delete(args, kwargs)])
-        wrapper._ringhold_delete, wrapper._ringhold_keys_to_delete, wrapper._ringhold_wrapped = delete, keys_to_delete, function
+        wrapper.invalidate = lambda *args, **kwargs: delete([key_to_delete(args, kwargs)])
+        wrapper._ringhold_delete, wrapper._ringhold_key_to_delete, wrapper._ringhold_wrapped = delete, key_to_delete, function
         return wrapper
 
     return decorate
-
-
-def _delete(delete: Callable[[Key], Any], keys: list[Key], earlier_keys: set[str]) -> bool:
-    found = False
-    for key in (*keys, *earlier_keys):
-        with _unless_unusable(key in earlier_keys):
-            found |= delete(key)
-    return found
-
-
-async def _delete_async(delete: Callable[[Key], Any], keys: list[Key], earlier_keys: set[str]) -> bool:
-    found = False
-    for key in (*keys, *earlier_keys):
-        with _unless_unusable(key in earlier_keys):
-            found |= await delete(key)
-    return found
-
-
-@contextlib.contextmanager
-def _unless_unusable(is_earlier: bool) -> Iterator[None]:
-    """No call has stored a result under a key that the cache refuses.
-
-    The key of an earlier release may start with another module name, which the key patterns of the credential need not allow.
-    """
-    try:
-        yield
-    except RingholdError as error:
-        if not (error.status == 422 and in_refusal(error)) and not (error.status == 403 and is_earlier):
-            raise

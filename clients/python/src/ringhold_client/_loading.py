@@ -11,7 +11,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from ._encoding import Slot, decode_json, encode_json, given, key_path
+from ._encoding import Backend, Key, Slot, decode_json, encode_json, given, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
 from ._load import ForeignItem, Load, Loaded, OtherVariant
@@ -148,6 +148,17 @@ class Loading(Items):
             except ForeignItem as foreign:
                 await self._discard(load, foreign)
         return (await self._run(load)).result
+
+    async def _delete_results(self, keys: list[Key], backend: Backend | None) -> bool:
+        found = False
+        for key in keys:
+            try:
+                found |= await self.delete(key, backend=backend)
+            except RingholdError as error:
+                # No call has stored a result under a key that the cache refuses.
+                if not (error.status == 422 and in_refusal(error)):
+                    raise
+        return found
 
     async def _run(self, load: Load) -> Loaded:
         loaded = await load.run()

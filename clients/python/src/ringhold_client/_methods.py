@@ -104,7 +104,7 @@ class _BoundMethod(_Proxy):
         keys, errors = [], []
         for reading in self._readings(args, kwargs):
             try:
-                keys.append(self._target._ringhold_keys_to_delete(reading, kwargs))
+                keys.append(self._target._ringhold_key_to_delete(reading, kwargs))
             except Exception as error:  # noqa: BLE001
                 errors.append(error)
         if not keys:

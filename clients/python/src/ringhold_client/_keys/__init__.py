@@ -6,5 +6,4 @@ as a script's folder. It is stored with the result, and a call never gets the re
 - `default` derives both for a call.
 - `names` identifies the function, and `description` writes its arguments as text.
 - `variant` adds what the key leaves out, and `identity` names the objects that have no comparable value.
-- `earlier` has the key forms of earlier releases.
 """

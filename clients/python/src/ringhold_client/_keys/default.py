@@ -1,6 +1,5 @@
 """The default cache key of `@cached`: the function's name, and a hash of its object and its arguments."""
 
-import contextlib
 import functools
 import hashlib
 import inspect
@@ -13,7 +12,6 @@ from .._obstacles import Obstacle
 from .._outage import log
 from .._variants import Variant, with_variant
 from .description import PLAIN_TYPES, Description, OpaqueOwner, Undescribable
-from .earlier import describe_as_0_2, describe_as_0_3
 from .names import Name, signature_of
 from .variant import VariantDescription
 
@@ -33,7 +31,6 @@ class DefaultKey:
     def __init__(self, function: Callable[..., Any]) -> None:
         self._owner = _owner_of(function)
         self._name = Name(function.__func__ if inspect.ismethod(function) else function)
-        self._declared_name = f"{function.__module__}.{function.__qualname__}"
         self._signature = signature_of(function)
         parameters = self._signature.parameters.values()
         is_positional = all(one.kind in (one.POSITIONAL_ONLY, one.POSITIONAL_OR_KEYWORD) for one in parameters)
@@ -49,7 +46,7 @@ class DefaultKey:
         """Returns the key, and the variant if the key alone does not identify the call."""
         if len(args) == self._arity and not kwargs and PLAIN_TYPES.issuperset(map(type, args)):
             return self._key(self._template.format(*args)), self._function_variant
-        inputs, description = self._inputs(self._bind(args, kwargs)), Description()
+        inputs, description = self._inputs(args, kwargs), Description()
         try:
             key = self._key(description.of(inputs))
         except Undescribable as error:
@@ -58,22 +55,10 @@ class DefaultKey:
             raise NoKey(f"a cache key cannot be derived from its arguments ({type(error).__name__})") from error
         return key, self._variant(inputs) if description.is_partial else self._function_variant
 
-    def earlier_keys(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> list[str]:
-        """Returns the keys that earlier releases give this call. A release that fails to derive one has stored nothing."""
-        arguments, keys = self._bind(args, kwargs), []
-        with contextlib.suppress(Exception):
-            keys.append(f"{self._declared_name}:{_hash(describe_as_0_2(arguments))}")
-        with contextlib.suppress(Exception):
-            keys.append(f"{self._name.text}:{_hash(self._name.origin.exact + describe_as_0_3(self._inputs(arguments)))}")
-        return keys
-
-    def _bind(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> dict[str, Any]:
+    def _inputs(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> object:
         bound = self._signature.bind(*args, **kwargs)
         bound.apply_defaults()
-        return bound.arguments
-
-    def _inputs(self, arguments: dict[str, Any]) -> object:
-        return arguments if self._owner is None else (self._owner, arguments)
+        return bound.arguments if self._owner is None else (self._owner, bound.arguments)
 
     def _key(self, inputs: str) -> str:
         return f"{self._name.text}:{_hash(self._name.origin.stable + inputs)}"
