@@ -64,7 +64,7 @@ class _Core(Structures, Raw, Loading, Management, Transfer):
             runtime = (
                 AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
             )
-            transport = Transport(runtime, parsed, credential, timeout, options.get("retries", 2))
+            transport = Transport(runtime, parsed, credential, timeout, options.get("retries", 2), http_options or {})
             settings = options.get("local_cache")
             return transport, LocalStore(settings, transport) if settings else None
 

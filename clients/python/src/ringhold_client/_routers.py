@@ -30,10 +30,12 @@ _FAILED = (502, 503, 504)
 
 
 class Router:
-    def __init__(self, url: httpx.URL) -> None:
+    def __init__(self, url: httpx.URL, proxy: str | None) -> None:
         is_tls, userinfo = url.scheme == "https", url.userinfo.decode() + "@" if url.userinfo else ""
-        self.name = url.netloc.decode()
-        self.origin = Origin(f"{url.scheme}://{userinfo}{self.name}", is_tls, url.raw_host.decode(), url.port or (443 if is_tls else 80))
+        name = url.netloc.decode()
+        self.route = f"{name} through {proxy}" if proxy else name
+        """Names the router in errors."""
+        self.origin = Origin(f"{url.scheme}://{userinfo}{name}", is_tls, url.raw_host.decode(), url.port or (443 if is_tls else 80))
         self.root = url.raw_path.decode().rstrip("/")
         self.is_down = False
         self.served_at = self.next_probe = -math.inf
@@ -43,10 +45,10 @@ class Router:
 
 
 class Routers:
-    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], credential: Credential, timeout: float) -> None:
+    def __init__(self, runtime: Runtime, routers: Sequence[Router], credential: Credential, timeout: float) -> None:
         self._runtime, self._credential, self._timeout = runtime, credential, timeout
-        self._all = [Router(url) for url in urls]
-        self._turn = itertools.count(random.randrange(len(urls)))
+        self._all = list(routers)
+        self._turn = itertools.count(random.randrange(len(routers)))
         self.served_at = self.recovered_at = self.down_at = -math.inf
         """When any router last served a request, came back, and was found to be down."""
 

@@ -17,6 +17,7 @@ from ._credential import NO_TOKEN, Credential
 from ._encoding import decode_json, encode_json
 from ._errors import RingholdError, api_error, may_retry
 from ._http.messages import Failure, Headers, NoResponse, Request, Response, Stream
+from ._http.proxies import describe_proxy
 from ._outage import OutageLog
 from ._routers import Router, Routers
 from ._runtime import Runtime
@@ -26,12 +27,20 @@ _API = "/api/cache/"
 
 
 class Transport:
-    def __init__(self, runtime: Runtime, urls: Sequence[httpx.URL], credential: Credential, timeout: float, retries: int) -> None:
+    def __init__(
+        self,
+        runtime: Runtime,
+        urls: Sequence[httpx.URL],
+        credential: Credential,
+        timeout: float,
+        retries: int,
+        http_options: Mapping[str, Any],
+    ) -> None:
         self.runtime, self.timeout, self.retries = runtime, timeout, retries
         self.keyspace = (frozenset(map(str, urls)), credential.namespace)
         """Is equal for clients that see the same keys."""
         self.credential = credential
-        self._routers = Routers(runtime, urls, credential, timeout)
+        self._routers = Routers(runtime, [Router(url, describe_proxy(url, http_options)) for url in urls], credential, timeout)
         log = OutageLog(self._routers)
         self.report, self.warn = log.report, log.warn
 
@@ -115,7 +124,7 @@ class Transport:
             self._routers.record_response(router, response.status, started_at)
             if 200 <= response.status < 300 or response.is_miss:
                 return response
-            raise api_error(_error_body(response), response.status, _seconds_to_wait(response.headers.get("Retry-After", "")))
+            raise api_error(_error_body(response, router), response.status, _seconds_to_wait(response.headers.get("Retry-After", "")))
         try:
             response = await self._send_to(router, request, False)
         except RingholdError as error:
@@ -143,7 +152,7 @@ def decode_response(response: Response) -> Any:
     try:
         return decode_json(response.content)
     except ValueError as cause:
-        detail = "The response is not JSON, so the URL may not be that of a router"
+        detail = "The response is not JSON, so it comes from a proxy, or the URL is not that of a router"
         raise api_error({"code": "http_error", "detail": detail, "outcome": "unknown"}, response.status) from cause
 
 
@@ -161,7 +170,7 @@ def _text(value: object) -> str:
 def _unreachable(router: Router, problem: NoResponse) -> RingholdError:
     outcome = "not_applied" if problem.failure in (Failure.BUSY, Failure.UNREACHABLE) else "unknown"
     cause = f"{type(problem.__cause__).__name__}: {problem.__cause__}".removesuffix(": ")
-    return api_error({"code": "unreachable", "detail": f"No response from {router.name}: {cause}", "outcome": outcome})
+    return api_error({"code": "unreachable", "detail": f"No response from {router.route}: {cause}", "outcome": outcome})
 
 
 def _seconds_to_wait(retry_after: str) -> float:
@@ -175,13 +184,19 @@ def _seconds_to_wait(retry_after: str) -> float:
     return max(0, date.replace(tzinfo=date.tzinfo or datetime.UTC).timestamp() - time.time())
 
 
-def _error_body(response: Response) -> Mapping[str, Any]:
+def _error_body(response: Response, router: Router) -> Mapping[str, Any]:
     try:
         body = decode_json(response.content)
     except ValueError:
         body = None
     if isinstance(body, dict) and "request_id" in body:
         return body
-    # The response comes from a proxy, which may have passed the request on.
-    detail = f"HTTP {response.status} {http.client.responses.get(response.status, '')}".strip()
-    return {"code": "http_error", "detail": detail, "outcome": "unknown"}
+    status = f"HTTP {response.status} {http.client.responses.get(response.status, '')}".strip()
+    # A router sends these without a body, before it has read the request.
+    if response.status in (414, 431) and not response.content:
+        return {"code": "http_error", "detail": status}
+    detail = f"A proxy or another server in front of the cache has responded with {status} to a request for {router.route}"
+    if response.status == 413:
+        detail += ". Raise its limit on the size of requests"
+    # After a 5xx, the proxy may have passed the request on.
+    return {"code": "http_error", "detail": detail} | ({"outcome": "unknown"} if response.status >= 500 else {})

@@ -157,6 +157,6 @@ def _build(client: httpx.Client | httpx.AsyncClient, request: Request) -> httpx.
 def _no_response(error: httpx.RequestError) -> NoResponse:
     if isinstance(error, httpx.PoolTimeout):
         return NoResponse(Failure.BUSY)
-    if isinstance(error, httpx.ConnectError | httpx.ConnectTimeout):
+    if isinstance(error, httpx.ConnectError | httpx.ConnectTimeout | httpx.ProxyError):
         return NoResponse(Failure.UNREACHABLE)
     return NoResponse(Failure.TIMED_OUT if isinstance(error, httpx.TimeoutException) else Failure.BROKEN)

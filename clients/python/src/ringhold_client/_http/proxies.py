@@ -17,6 +17,14 @@ def proxy_for(url: httpx.URL) -> str | None:
     return proxy if "://" in proxy else f"http://{proxy}"
 
 
+def describe_proxy(url: httpx.URL, options: Mapping[str, Any]) -> str | None:
+    """Names the proxy from the environment that requests to a router pass, without its password."""
+    if options.get("proxy") or options.get("transport") or not options.get("trust_env", True) or not (proxy := proxy_for(url)):
+        return None
+    scheme = url.scheme if url.scheme in urllib.request.getproxies() else "all"
+    return f"the proxy {proxy.partition('://')[2].rpartition('@')[2].rstrip('/')} of {scheme}_proxy (no_proxy exempts a router)"
+
+
 def with_exempt_ranges(urls: Sequence[httpx.URL], options: Mapping[str, Any]) -> Mapping[str, Any]:
     """Completes the options of an httpx client, which takes an IPv4 range in `NO_PROXY` for one address, and fails on an IPv6 range."""
     ranges = [network for entry in _exemptions() if "/" in entry and (network := _network(entry))]
