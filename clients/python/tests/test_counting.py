@@ -72,7 +72,7 @@ def test_a_released_lease(cache: Client, namespace: str) -> None:
 def test_an_item_of_another_format(cache: Client, namespace: str) -> None:
     cache.set("k", 1)
     assert cache.get_or_load("k", lambda: 2, ttl=600, serializer=json) == 2
-    assert_counted(namespace, None, hits=1, sets=2, deletes=1, total_items=1)
+    assert_counted(namespace, None, hits=1, misses=1, sets=2, total_items=2)
 
 
 @dataclass

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NoReturn, assert_type
@@ -38,7 +39,7 @@ def test_a_crowd_causes_one_load_and_shares_no_value(connect: Connect, pool: Thr
     until(lambda: gate.calls and len(responses) > len(calls))
     gate.opened.set()
     values = [call.result() for call in calls]
-    assert (values, len(gate.calls), len({id(value) for value in values})) == ([{"list": [1]}] * 12, 1, 12)
+    assert (values, len(gate.calls), len({id(value) for value in values})) == ([{"list": (1,)}] * 12, 1, 12)
     item = clients[0].get_item("k")
     assert item and item.tags == ["t"] and 500 < (item.ttl or 0) <= 600
 
@@ -109,14 +110,61 @@ def test_a_stale_value_is_served_while_it_is_refreshed(cache: Client) -> None:
     assert len(gate.calls) == 1
 
 
-def test_a_failed_refresh_keeps_the_stale_value_and_ends_its_lease(cache: Client, namespace: str) -> None:
-    cache.get_or_load("k", lambda: b"old", ttl=1, stale_ttl=600, tags=["t"])
+def stale_item(namespace: str) -> Any:
+    return api("GET", "cache/get/k?stale=true&peek=true", namespace=namespace).get("cache_item")
+
+
+def make_stale(cache: Client, **options: Any) -> None:
+    cache.get_or_load("k", lambda: "old", ttl=1, stale_ttl=600, **options)
     until(lambda: cache.get("k") is None)
-    assert cache.get_or_load("k", fail, ttl=1, stale_ttl=600, lease=3600) == b"old"
+
+
+def test_failed_refreshes_change_nothing_and_start_once_a_second(connect: Connect, namespace: str) -> None:
+    clients, attempts = [connect() for _ in range(3)], list[float]()
+    make_stale(clients[0], tags=["t"])
+    before, began_at = stale_item(namespace), time.monotonic()
+
+    def load() -> NoReturn:
+        attempts.append(time.monotonic())
+        fail()
+
+    def is_asked_thrice() -> bool:
+        assert [(one.get_or_load("k", load, ttl=1, stale_ttl=600, lease=3600), one.get("k")) for one in clients] == [("old", None)] * 3
+        return len(attempts) >= 3
+
+    until(is_asked_thrice)
+    assert attempts[2] - began_at >= 1.99
+    after = stale_item(namespace)
+    assert all(before[name] == after[name] for name in ("value", "version", "created_at", "metadata")) and not list(clients[0].keys())
+    # Nobody waits for the lease of a refresh that has failed.
+    clients[0].invalidate(tags=["t"])
+    assert clients[1].get_or_load("k", lambda: "new", ttl=60, lease=3600) == clients[2].get("k") == "new"
+
+
+@pytest.mark.parametrize("change", ["none", "key", "tag", "new tag"])
+@pytest.mark.parametrize("is_slow", [False, True], ids=["quick", "slow"])
+def test_a_refresh_runs_alone_and_is_stored_unless_it_is_invalidated(connect: Connect, namespace: str, change: str, is_slow: bool) -> None:
+    cache, other, gate = connect(), connect(), Gate(lambda: "new")
+    make_stale(cache, tags=["tag"])
+    cache.get_or_load("k", gate, ttl=600, stale_ttl=600, tags=["tag", "new tag"] if change == "new tag" else ["tag"])
+    until(lambda: gate.calls)
+    if is_slow:
+        # The lease on the item lasts for a second.
+        deadline = time.monotonic() + 1.2
+        until(lambda: other.get_or_load("k", gate, ttl=600, stale_ttl=600) == "old" and time.monotonic() > deadline)
+    other.close()
+    connect().invalidate(tags=[change], pattern="k" if change == "key" else None)
+    gate.opened.set()
     cache.close()
-    until(lambda: take_lease(namespace))
-    item = api("GET", "cache/get/k?stale=true", namespace=namespace)["cache_item"]
-    assert (item["value"], item["data_type"], item["metadata"]["tags"]) == ("b2xk", "binary", ["t"])
+    assert (len(gate.calls), connect().get("k")) == (1, "new" if change == "none" else None)
+
+
+def test_a_credential_for_one_key_can_refresh_it(connect: Connect, namespace: str) -> None:
+    credential = api("POST", "keys", {"name": namespace, "scopes": ["read", "write"], "key_patterns": ["k"]})
+    cache = connect(api_key=credential["api_key"])
+    make_stale(cache)
+    assert cache.get_or_load("k", lambda: "new", ttl=600, stale_ttl=600) == "old"
+    assert until(lambda: cache.get("k")) == "new"
 
 
 def test_failing_refreshes_do_not_keep_a_value_for_ever(cache: Client) -> None:

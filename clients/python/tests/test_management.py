@@ -1,5 +1,6 @@
 """Statistics, configuration, warming and export."""
 
+import json
 from typing import Any
 
 import pytest
@@ -54,11 +55,12 @@ def test_what_was_warmed_is_exported(connect: Connect, library: dict[str, Any]) 
         cache.warm({"k": b"x"})
 
 
-def test_a_warm_up_fails_for_exactly_the_items_that_do_not_fit(cache: Client) -> None:
+@pytest.mark.parametrize("tags", [[], ["t"]])
+def test_a_warm_up_fails_for_exactly_the_items_that_do_not_fit(cache: Client, tags: list[str]) -> None:
     cache.update_config(max_items=1200)
     values = {f"k{number}": number for number in range(3000)}
     with pytest.raises(BatchError) as raised:
-        cache.warm(values)
+        cache.warm(values, tags=tags)
     assert set(raised.value.errors) == set(values) - {item.key for item in cache.export()}
 
 
@@ -81,3 +83,45 @@ def test_a_stream_that_is_not_complete_raises(connect: Connect, relay: Relay, en
         list(cache.export())
     with pytest.raises(UnavailableError):
         cache.warm_from("file")
+
+
+def test_a_warm_up_takes_tags_and_otherwise_keeps_those_of_an_item(cache: Client) -> None:
+    cache.set_many({"kept": 0, "replaced": 0}, tags=["old"])
+    assert cache.warm({"replaced": 1, "new": 1}, ttl=0, tags=iter(["new"])) == WarmResult(stored=2, skipped=0, evicted=0)
+    assert cache.warm({"kept": 1, "plain": 1}, ttl=0) == WarmResult(stored=2, skipped=0, evicted=0)
+    tags = {item.key: item.tags for item in cache.export() if (item.value, item.ttl) == (1, None)}
+    assert tags == {"kept": ["old"], "replaced": ["new"], "new": ["new"], "plain": []}
+    assert cache.invalidate(tags=["old", "new"]) == 3
+
+
+def test_tagged_items_get_past_the_popular_ones_of_a_full_cache(cache: Client) -> None:
+    cache.update_config(max_items=300, strategy="lfu")
+    cache.set_many(popular := {f"popular{number}": 1 for number in range(900)})
+    for _ in range(3):
+        cache.get_many(popular)
+    assert cache.warm({f"new{number}": 1 for number in range(100)}, ttl=0, tags=["t"]).evicted
+    assert [(item.tags, item.ttl) for item in cache.export("new*")] == [(["t"], None)] * 100
+
+
+def test_a_credential_that_may_only_write_can_warm(connect: Connect, namespace: str, caplog: pytest.LogCaptureFixture) -> None:
+    cache = connect(api_key=api("POST", "keys", {"name": namespace, "scopes": ["write"]})["api_key"])
+    assert cache.warm({"a": 1}, tags=["t"]) == WarmResult(stored=1, skipped=0, evicted=None) and not caplog.text
+    assert cache.warm({"b": 1}).stored == 1 and "drops the tags" in caplog.text
+
+
+def test_records_survive_json_dumps(connect: Connect, cache: Client, namespace: str) -> None:
+    cache.set("number", {"id": 2**63 + 1, "price": 1.0}, tags=["t"])
+    cache.set(b"\xff", b"\xfe")
+    cache.set_raw("raw", b"\xff", content_type="image/png", ttl=0)
+    cache.hset("hash", {b"\xff": b"\xfe"})
+    cache.zadd("sorted", {"a": float("inf")})
+    items, copy = list(cache.export()), connect(namespace=f"{namespace}-copy")
+    assert [json.loads(item.line) for item in items] == [item.record for item in items]
+    # `ringhold import` would take such a file for an export that lacks its summary.
+    assert not any(text.startswith('{"key":"') for item in items for text in (item.line, json.dumps(item.record, separators=(",", ":"))))
+    api("POST", "cache/import", json.loads(json.dumps([item.record for item in items])), f"{namespace}-copy")
+    assert {item.key: repr((item.value, item.metadata)) for item in copy.export()} == {
+        one.key: repr((one.value, one.metadata)) for one in items
+    }
+    raw = copy.get_raw("raw")
+    assert raw and (raw.content, raw.content_type, copy.hgetall("hash")) == (b"\xff", "image/png", {b"\xff": b"\xfe"})

@@ -94,6 +94,11 @@ class Login(pydantic.BaseModel):
     password: pydantic.SecretStr
 
 
+class Note(pydantic.BaseModel, extra="allow"):
+    at: datetime.datetime
+    data: Any
+
+
 class Found(NamedTuple):
     users: list[User]
     total: int
@@ -105,6 +110,7 @@ class Envelope(TypedDict):
 
 ANN = User(UserId(1), manager=User(UserId(2)))
 AT = datetime.datetime(2020, 1, 2, tzinfo=datetime.UTC)
+REPEATED_HOUR = datetime.datetime(2020, 10, 25, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin"))
 
 
 def cached(cache: Client, annotation: object, loader: Callable[[], object], **options: Any) -> Callable[[], Any]:
@@ -125,6 +131,11 @@ def cached(cache: Client, annotation: object, loader: Callable[[], object], **op
         (dict[Role, Price], {Role.ADMIN: Price(2)}),
         (Order, Order(AT, decimal.Decimal("1.50"), uuid.UUID(int=1), b"\xff", {1: ("a", 1.5)}, frozenset("a"), "paid", {"a": [1]})),
         (Page[User], Page([ANN])),
+        (Page[datetime.datetime], Page([REPEATED_HOUR])),
+        (Page[Any], Page([{7: (1, AT)}])),
+        (Note, Note.model_validate({"at": REPEATED_HOUR, "data": {7: (1,)}, "extra": (2,)})),
+        (list[int], (1, 2)),
+        (tuple[int, ...], [1, 2]),
         (list[Account | Team], [Account(name="a", owner=ANN), Team(name="b", size=2)]),
         (Found, Found([], 0)),
         (Envelope, {"user": ANN}),
@@ -177,9 +188,31 @@ def test_integer_keys_are_restored_from_a_plain_item(blocking: Client) -> None:
     assert cached(blocking, dict[int, float], fail)() == {7: 9.5}
 
 
-def test_a_time_in_a_repeated_hour_is_restored(blocking: Client) -> None:
-    at = datetime.datetime(2020, 10, 25, 2, 30, fold=1, tzinfo=zoneinfo.ZoneInfo("Europe/Berlin"))
-    assert cached(blocking, Page[datetime.datetime], lambda: Page([at]))().items[0].timestamp() == at.timestamp()
+@pytest.mark.parametrize(
+    "value",
+    [
+        {7: 19.5, -1: (1, [2, ()]), "8": None},
+        {(1, "a"): 1, 1.5: 2, None: 3, True: 4, AT.date(): 5, (AT,): 6},
+        [AT, AT.date(), AT.time(), AT.replace(tzinfo=None), AT.isoformat(), datetime.timedelta(1, 2, 3)],
+        [REPEATED_HOUR, REPEATED_HOUR.replace(fold=0), AT.astimezone(datetime.timezone(datetime.timedelta(hours=1), "CET"))],
+        (2**70, 1.0, True),
+    ],
+    ids=range(5),
+)
+def test_dates_tuples_and_keys_need_no_annotation(cache: Client, value: object, caplog: pytest.LogCaptureFixture) -> None:
+    assert repr(cache.get_or_load("k", lambda: value, ttl=60)) == repr(cache.get_or_load("k", fail, ttl=60)) == repr(value)
+    assert not caplog.text
+
+
+def test_other_readers_get_such_a_result_as_json(cache: Client) -> None:
+    cache.get_or_load("k", lambda: {7: (AT.date(),)}, ttl=60)
+    assert cache.get("k") == {"7": ["2020-01-02"]}
+
+
+def test_a_large_result_of_mixed_types_comes_back_unchanged(blocking: Client) -> None:
+    dice = random.Random(1)
+    value = [dice.choice([AT.date(), (), {1: 1}, ((),), [()], 0, AT.time()]) for _ in range(50_000)]
+    assert blocking.get_or_load("k", lambda: value, ttl=60) == blocking.get_or_load("k", fail, ttl=60) == value
 
 
 def with_attribute() -> Price:
@@ -228,7 +261,7 @@ def test_an_item_from_an_earlier_deployment_is_loaded_again(blocking: Client) ->
         assert [cached(blocking, annotation, loader, serializer=serializer)() for loader in loaders] == [value, value]
 
 
-def test_a_stale_item_from_an_earlier_deployment_is_replaced(blocking: Client) -> None:
+def test_a_stale_item_of_another_format_is_not_served(blocking: Client) -> None:
     blocking.set("k", {"id": 1}, ttl=1, stale_ttl=600)
     until(lambda: blocking.get("k") is None)
     assert cached(blocking, User, lambda: ANN, stale_ttl=600)() == cached(blocking, User, fail, stale_ttl=600)() == ANN
@@ -263,5 +296,5 @@ def test_any_number_of_models_keep_their_unset_fields(blocking: Client, count: i
     for loader in (lambda: models, fail):
         result = cached(blocking, list[model], loader, tags=[f"{number:0128}" for number in range(tags)])()
         assert result == models and [one.model_fields_set for one in result] == [one.model_fields_set for one in models]
-    # Like an earlier release, these calls cannot restore the models, and must not take the item for their result.
-    assert cached(blocking, list[int], lambda: [1], serializer=json if tags else None)() == [1]
+    # These calls cannot restore the models, and must not take the item for their result.
+    assert blocking.get_or_load("k", lambda: [1], ttl=60, serializer=json if tags else None) == [1]

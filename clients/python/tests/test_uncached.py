@@ -1,8 +1,12 @@
 """A function that works without the cache works with it, even if its result cannot be stored."""
 
+import collections
 import datetime
+import decimal
+import http
 import itertools
 import math
+import os
 import pickle
 import threading
 import uuid
@@ -21,6 +25,13 @@ CIRCLE = list[object]()
 CIRCLE.append(CIRCLE)
 
 
+class Summer(datetime.tzinfo):
+    def utcoffset(self, at: datetime.datetime | None) -> datetime.timedelta | None:
+        return datetime.timedelta(hours=2 if 3 < at.month < 11 else 1) if at else None
+
+    dst = tzname = lambda *_: None
+
+
 def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
     return [record.getMessage() for record in caplog.records if record.name == "ringhold_client" and record.levelname == "WARNING"]
 
@@ -29,7 +40,16 @@ def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
     ("value", "serializer"),
     [
         (object(), None),
-        ({"day": datetime.date(2020, 1, 2)}, None),
+        ({"price": decimal.Decimal(1)}, None),
+        ([{1}], None),
+        (collections.defaultdict(list, a=[1]), None),
+        (collections.Counter("a"), None),
+        (os.terminal_size((80, 24)), None),
+        ({http.HTTPStatus.OK: 1}, None),
+        ([http.HTTPMethod.GET], None),
+        (bytearray(b"a"), None),
+        (datetime.timedelta.max, None),
+        (datetime.datetime(2020, 1, 2, tzinfo=Summer()), None),
         ([math.nan], None),
         (CIRCLE, None),
         ({1: "a", "1": "b"}, None),
@@ -110,7 +130,7 @@ def test_a_warning_does_not_quote_the_result(blocking: Client, caplog: pytest.Lo
         number: int
 
     def load() -> Count:
-        wrong: Any = {"number": "secret", "day": datetime.date(2020, 1, 2)}
+        wrong: Any = {"number": "secret", "tags": {"a"}}
         return wrong  # type: ignore[no-any-return]
 
     assert blocking.cached(ttl=60, key=lambda: "k")(load)()

@@ -59,21 +59,16 @@ def load(value: object) -> str:
     return os.urandom(8).hex()
 
 
-def deploy(cache: Client, folder: Path) -> dict[str, Any]:
+def deploy(cache: Client, folder: Path, size: int = 8) -> dict[str, Any]:
     """Runs the script from a folder, and returns its globals."""
     folder.mkdir(exist_ok=True)
-    (folder / "app.py").write_text(SCRIPT + "tenant_key = load.key(Tenant())")
+    (folder / "app.py").write_text(SCRIPT.replace("8", str(size)) + "tenant_key = load.key(Tenant())")
     return runpy.run_path(str(folder / "app.py"), {"cache": cache}, "__main__")
 
 
-def test_invalidate_reaches_a_script_in_another_folder(blocking: Client, tmp_path: Path) -> None:
-    scripts = [deploy(blocking, tmp_path / day) for day in ("monday", "tuesday")]
-    assert scripts[0]["tenant_key"] == scripts[1]["tenant_key"]
-    monday, tuesday = (script["load"] for script in scripts)
-    for writer in (monday, tuesday):
-        before = [monday(7), tuesday(7)]
-        assert before == [monday(7), tuesday(7)] and before[0] != before[1]
-        assert writer.invalidate(7) and {monday(7), tuesday(7)}.isdisjoint(before)
+def test_a_script_shares_its_results_with_its_copy_in_another_folder(blocking: Client, tmp_path: Path) -> None:
+    monday, tuesday = (deploy(blocking, tmp_path / day) for day in ("monday", "tuesday"))
+    assert (monday["tenant_key"], monday["load"](7)) == (tuesday["tenant_key"], tuesday["load"](7))
 
 
 @pytest.mark.parametrize("create", [threading.Lock, threading.RLock, asyncio.Lock, logging.getLogger, lambda: {"a": [re.compile("a")]}])
@@ -143,12 +138,13 @@ def test_a_key_writes_the_result_of_its_own_call(blocking: Client, cache: Client
 
 
 def test_a_script_is_served_what_it_has_set(blocking: Client, tmp_path: Path) -> None:
-    monday, tuesday = (deploy(blocking, tmp_path / day)["load"] for day in ("monday", "tuesday"))
+    monday, tuesday = (deploy(blocking, tmp_path / str(size), size)["load"] for size in (8, 9))
     outdated = monday(7)
     blocking.set(tuesday.key(7), "set")
     blocking.set_many({tuesday.key(8): "batch"})
     blocking.transact(Transaction().set(tuesday.key(9), "transaction"))
-    assert [tuesday(number) for number in (7, 8, 9)] == ["set", "batch", "transaction"]
+    blocking.warm({tuesday.key(10): "warm"})
+    assert [tuesday(number) for number in (7, 8, 9, 10)] == ["set", "batch", "transaction", "warm"]
     assert monday(7) not in (outdated, "set")
 
 

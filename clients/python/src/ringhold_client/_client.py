@@ -75,9 +75,8 @@ class _Core(Structures, Raw, Loading, Management, Transfer):
     ) -> Coroutine[Any, Any, Any]:
         obstacle = key if isinstance(key, Obstacle) else in_key(key)
         name = "" if obstacle or isinstance(key, Obstacle) else encode_key(key)
-        return self._get_or_load(
-            Load(self._transport.keyspace, name, loader, self._is_async, settings, tags, variant or variant_of(key), obstacle)
-        )
+        variant = variant or variant_of(key) or (Variant(mark, False) if (mark := settings.codec.fingerprint) else None)
+        return self._get_or_load(Load(self._transport.keyspace, name, loader, self._is_async, settings, tags, variant, obstacle))
 
     def _warn(self, topic: Hashable, message: str) -> None:
         self._transport.warn(topic, message)
@@ -196,7 +195,7 @@ class Client:
         """Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
 
         For `stale_ttl` seconds after the value has expired, callers still get it while a background thread refreshes it. If the cache is
-        down, the loader's result is returned. Bytes and JSON values are cached, and are returned as JSON would restore them. Other
+        down, the loader's result is returned. Bytes and JSON values are cached, also with dates, tuples and integer keys in them. Other
         results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
         """
         check("get_or_load", locals().items())
@@ -230,7 +229,8 @@ class Client:
         """Caches the results of a function with `get_or_load`.
 
         The default key is the function's full name and a hash of its object and arguments. `key`, and `tags` if it is a function, are
-        called with the function's arguments. Dataclasses and Pydantic models are restored from the return annotation.
+        called with the function's arguments. Dataclasses and Pydantic models are restored from the return annotation. Releases
+        that differ in the function's code, result type or serializer keep their results side by side.
         """
         storage = {"backend": backend, "strategy": strategy, "metadata": metadata}
         return decorator(self, False, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease, **storage)

@@ -3,16 +3,18 @@
 import functools
 import inspect
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar
+from typing import Any, ParamSpec, Protocol, TypeAlias, TypeVar, cast
 
 from ._arguments import check
 from ._encoding import Key, tag_list
+from ._keys.code import fingerprint
 from ._keys.default import DefaultKey, NoKey
 from ._load import Settings
 from ._methods import Method, expect_object, is_method
 from ._obstacles import Obstacle, in_key
+from ._results.annotations import describe_type, return_type
 from ._results.codecs import Serializer, SerializerCodec, codec_of
-from ._variants import Variant
+from ._variants import Variant, VariantKey, digest, with_variant
 
 P = ParamSpec("P")
 R_co = TypeVar("R_co", covariant=True)
@@ -54,34 +56,43 @@ def decorator(
     def wrap(function: Callable[..., Any]) -> Any:
         if inspect.iscoroutinefunction(function) != is_async:
             raise TypeError("use AsyncClient.cached for async functions, and Client.cached for all others")
-        key_of = key or DefaultKey(function)
-        # The annotation may name a class that is defined later.
-        settings = functools.cache(lambda: Settings(codec=own_codec or codec_of(function), **options))
+        default_key, code = None if key else DefaultKey(function), fingerprint(function)
 
-        def derive(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key | Obstacle, Variant | None]:
-            if not isinstance(key_of, DefaultKey):
-                name = key_of(*args, **kwargs)
-                return name if isinstance(name, str | bytes) else Obstacle("arguments", f"its key is a {type(name).__name__}"), None
+        @functools.cache
+        def release() -> tuple[Settings, Variant]:
+            """Waits for the first call, because the annotation may name a class that is defined later."""
+            result_type = return_type(function)
+            codec = own_codec or codec_of(*result_type)
+            return Settings(codec=codec, **options), Variant(digest(code, describe_type(*result_type), codec.fingerprint), key is None)
+
+        def derive(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key, Variant]:
+            name, inputs = default_key.derive(args, kwargs) if default_key else (cast(Any, key)(*args, **kwargs), None)
+            variant = release()[1]
+            return name, inputs._replace(mark=digest(variant.mark, inputs.mark)) if inputs else variant
+
+        def try_to_derive(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[Key | Obstacle, Variant | None]:
             try:
-                return key_of.derive(args, kwargs)
+                name, variant = derive(args, kwargs)
             except NoKey as error:
                 return error.obstacle, None
+            return name if isinstance(name, str | bytes) else Obstacle("arguments", f"its key is a {type(name).__name__}"), variant
 
         def call(*args: Any, **kwargs: Any) -> Any:
             own_tags = tag_list(tags(*args, **kwargs)) if callable(tags) else fixed_tags
-            name, variant = derive(args, kwargs)
-            return client._load(name, functools.partial(function, *args, **kwargs), settings(), own_tags, variant)
+            name, variant = try_to_derive(args, kwargs)
+            return client._load(name, functools.partial(function, *args, **kwargs), release()[0], own_tags, variant)
 
         async def call_async(*args: Any, **kwargs: Any) -> Any:
             return await call(*args, **kwargs)
 
         def checked_key(*args: Any, **kwargs: Any) -> Key:
             expect_object(function, args)
-            return key_of(*args, **kwargs)
+            name, variant = derive(args, kwargs)
+            return with_variant(str(name), variant) if type(name) in (str, VariantKey) else name
 
         def key_to_delete(args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> Key | Obstacle:
             expect_object(function, args)
-            return derive(args, kwargs)[0]
+            return try_to_derive(args, kwargs)[0]
 
         def delete(found: list[Key | Obstacle]) -> Any:
             keys = [name for name in found if not isinstance(name, Obstacle)]

@@ -35,6 +35,8 @@ class BatchError(RingholdError):
     code = "batch_failed"
     errors: Mapping[Key, RingholdError] = {}
     """The error of each key that has failed."""
+    values: Mapping[Key, Any] = {}
+    """For `get_many`, the values that have arrived. A key that is neither here nor in `errors` is missing."""
 
 
 _CONFLICTS = {"condition_not_met", "wrong_type"}
@@ -57,10 +59,10 @@ def api_error(body: Mapping[str, Any], status: int | None = None, retry_after: f
     return error
 
 
-def batch_error(errors: Mapping[Key, RingholdError], failed: int, total: int) -> BatchError:
+def batch_error(errors: Mapping[Key, RingholdError], failed: int, total: int, values: Mapping[Any, Any] | None = None) -> BatchError:
     key, cause = next(iter(errors.items()))
     failure = BatchError(f"{failed} of {total} keys have failed; {key!r}: {cause}")
-    failure.errors = errors
+    failure.errors, failure.values = errors, values or {}
     return failure
 
 

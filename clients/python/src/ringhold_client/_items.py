@@ -35,7 +35,7 @@ from ._parts import TAGS_MAX, chunks, in_parts, is_impossible
 from ._process import PerProcess
 from ._transaction import Transaction
 from ._transport import Transport, decode_response
-from ._variants import marked, variant_of
+from ._variants import marked, second_key, variant_of
 
 K = TypeVar("K", bound=Key)
 
@@ -86,7 +86,7 @@ class Items:
         `ttl` is in seconds. None means the cluster's default, and 0 means that the item never expires.
         """
         item, variant = encode_value(value) | item_options(ttl, stale_ttl, tags, backend, strategy, metadata), variant_of(key)
-        # Variants that differ only in a folder or a connection are probably all outdated, so the write takes the place of them all.
+        # Variants that differ only in their code or a connection are probably all outdated, so the write takes the place of them all.
         is_one_of_many = variant and (variant.depends_on == "attributes" or if_absent or if_version is not None)
         name = await self._name_of_result(key, backend) if is_one_of_many else encode_key(key)
         body = given(key=name, if_absent=if_absent or None, if_version=if_version) | (
@@ -125,18 +125,24 @@ class Items:
             return int((await self._transport.call("POST", key_path("incr", name), body))["value"])
 
     async def get_many(self, keys: Iterable[K], *, backend: Backend | None = None) -> dict[K, Any]:
-        """Returns the values of the keys that exist. Raises `BatchError` if some keys fail."""
+        """Returns the values of the keys that exist. If some keys fail, it raises a `BatchError` that has the other values."""
         keys = list(_key_list(keys))
-        results = await self._batch("get-batch", {key: encode_key(key) for key in keys}, given(backend=backend))
-        variants = {key: variant for key in keys if (variant := variant_of(key))}
+        results, errors = await self._batch("get-batch", {key: encode_key(key) for key in keys}, given(backend=backend))
+        variants = {key: variant for key in keys if (variant := variant_of(key)) and key in results}
         # A dictionary has one entry for equal keys, which must not be the result of only one of their variants.
         for key in {key for key in keys if key in variants and variant_of(key) != variants[key]}:
             results[key] = _MISS
         for key, variant in variants.items():
             if results[key]["found"] and not variant.owns(results[key]["cache_item"]):
-                second_key = variant.second_key(encode_key(key), results[key]["cache_item"])
-                results[key] = await self._read_remote(second_key, Lookup(backend)) if second_key else _MISS
-        return {key: item.value for key, result in results.items() if (item := decode_item(result))}
+                name = second_key(encode_key(key), results.pop(key)["cache_item"], variant)
+                try:
+                    results[key] = await self._read_remote(name, Lookup(backend))
+                except RingholdError as error:
+                    errors[key] = error
+        values = {key: item.value for key, result in results.items() if (item := decode_item(result))}
+        if errors:
+            raise batch_error(errors, len(errors), len(results) + len(errors), values)
+        return values
 
     async def set_many(
         self,
@@ -155,13 +161,13 @@ class Items:
             key: self._marked_in_batch({"key": encode_key(key)} | encode_value(value) | options, key) for key, value in values.items()
         }
         with self._writing([entry["key"] for entry in entries.values()], backend):
-            await self._batch("set-batch", entries, {})
+            _complete(*await self._batch("set-batch", entries, {}))
 
     async def delete_many(self, keys: Iterable[Key], *, backend: Backend | None = None) -> int:
         """Deletes many keys, and returns how many existed. Raises `BatchError` if some keys fail."""
         entries = {key: encode_key(key) for key in _key_list(keys)}
         with self._writing(entries.values(), backend):
-            results = (await self._batch("delete-batch", entries, given(backend=backend))).values()
+            results = _complete(*await self._batch("delete-batch", entries, given(backend=backend))).values()
         return sum(result["found"] for result in results)
 
     async def transact(self, transaction: Transaction) -> list[Any]:
@@ -226,8 +232,8 @@ class Items:
         response = await read(name := encode_key(key), lookup)
         if not (variant := variant_of(key)) or not response["found"] or variant.owns(response["cache_item"]):
             return name, response
-        second_key = variant.second_key(name, response["cache_item"])
-        return (second_key, await read(second_key, second_lookup)) if second_key else (name, _MISS)
+        name = second_key(name, response["cache_item"], variant)
+        return name, await read(name, second_lookup)
 
     async def _name_of_result(self, key: Key, backend: Backend | None) -> str:
         """Costs a read only for a key with a variant. A credential that may not read takes the first item's place."""
@@ -242,7 +248,7 @@ class Items:
         """The caller's dictionary may have merged the equal keys of two objects, and kept one's key with the other's value."""
         if (variant := variant_of(key)) and variant.depends_on != "code":
             self._transport.warn(
-                "set_many", "A cached function ignores what set_many stores under a key that several objects share. Use set"
+                "set_many", "A cached function ignores what a batch stores under a key that several objects share. Use set"
             )
             return item
         return marked(item, key)
@@ -294,8 +300,8 @@ class Items:
 
     async def _batch(
         self, path: str, entries: Mapping[K, object], params: Mapping[str, object], on_response: Callable[[Any], None] = lambda _: None
-    ) -> dict[K, Any]:
-        """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
+    ) -> tuple[dict[K, Any], dict[Key, RingholdError]]:
+        """Returns the result or the error of each key. Keys that fail alone are retried under the same rules as requests."""
         pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path in ("get-batch", "warm-check")
         results, errors = dict[K, Any](), dict[Key, RingholdError]()
 
@@ -305,13 +311,24 @@ class Items:
             content = frame % b",".join(pending[key][inner] for key in keys)
             response = decode_response(await self._transport.send("POST", path, content, params=params, repeatable=is_read))
             on_response(response)
-            return list(response["results"])
+            responses = list(response["results"])
+            # A response has a size limit too. The values that have not fit are read again.
+            left_out = [
+                at for at, entry in enumerate(responses) if is_read and not entry["success"] and entry["error"]["code"] == "too_large"
+            ]
+            if 0 < len(left_out) < len(keys):
+                for at, entry in zip(left_out, await send([keys[at] for at in left_out]), strict=True):
+                    responses[at] = entry
+            return responses
 
         for attempt in itertools.count():
             for keys in chunks(pending):
                 try:
-                    responses = await (in_parts(keys, send) if path == "delete-batch" else send(keys))
+                    responses = await in_parts(keys, send)
                 except RingholdError as error:
+                    if is_read and results:
+                        # What has arrived is kept. The remaining requests would probably fail too, and take as long.
+                        return results, errors | {key: error for key in pending if key not in results}
                     if (results or errors) and error.outcome == "not_applied":
                         # That holds only for this part of the batch.
                         error.outcome = "unknown"
@@ -326,9 +343,13 @@ class Items:
             if not pending or attempt >= self._transport.retries:
                 break
             await self._transport.pause(attempt, 0)
-        if errors:
-            raise batch_error(errors, len(errors), len(entries))
-        return results
+        return results, errors
+
+
+def _complete(results: dict[K, Any], errors: Mapping[Key, RingholdError]) -> dict[K, Any]:
+    if errors:
+        raise batch_error(errors, len(errors), len(results) + len(errors))
+    return results
 
 
 def _key_list(keys: Iterable[K]) -> Iterable[K]:

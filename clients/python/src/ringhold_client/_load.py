@@ -1,40 +1,35 @@
 """One call of `get_or_load`: its arguments, its loader, and the item that holds its result."""
 
+import base64
+import contextlib
 import contextvars
 import functools
+import zlib
 from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from ._encoding import Backend, Metadata, Slot, Strategy, decode_json, decode_value, encode_json, encode_value, given, item_options
 from ._obstacles import Obstacle, response_states
-from ._results.codecs import Codec, Misfit
-from ._results.unset_fields import pack, restore_unset, unpack
-from ._variants import Variant
+from ._results.codecs import Codec
+from ._results.plans import Misfit, repair
+from ._variants import FORMAT, Variant, second_key
 
-_FORMAT, _UNSET = "ringhold_format", "ringhold_unset"
-_PACKED = {_FORMAT: "serializer", _UNSET: True}
-"""Marks a value that holds its own record of unset fields. With this format, earlier clients of both languages take it for a miss."""
-_METADATA_BYTES_MAX = 16_000
-"""Leaves room below the routers' limit for the mark of a failed refresh."""
+_PLAN = "ringhold_plan"
+_GUARD = "+"
+"""Ends the format of a result that is right only for a reader that knows its plan or its variant. Others take it for another format."""
+_PACKED = {FORMAT: "serializer", _PLAN: True}
+"""Marks a value that holds its own format and plan, because the plan is too large for the metadata."""
+_METADATA_BYTES_MAX = 16_384
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
 
 
 class ForeignItem(Exception):
-    """An item is not a result of this call, although it has its key."""
+    """An item is not a result of this call, although it has its key. `load` keeps the result under a second key, so that both stay."""
 
-    def __init__(self, reason: str, item: Mapping[str, Any]) -> None:
-        super().__init__(reason)
-        self.version: str | None = item.get("version")
-        """None if the item was never stored."""
-
-
-class OtherVariant(ForeignItem):
-    """The key holds the result of another variant. `load` keeps this call's result under a second key, so that neither evicts the other."""
-
-    def __init__(self, load: "Load", item: Mapping[str, Any]) -> None:
-        super().__init__("it was loaded for another variant of the call", item)
+    def __init__(self, load: "Load") -> None:
+        super().__init__()
         self.load = load
 
 
@@ -62,7 +57,7 @@ class Settings:
 
 class Loaded(NamedTuple):
     result: Any
-    """What later callers get too, such as a list in place of a tuple. A result that cannot be encoded is left as it is."""
+    """A copy, as later callers get it. A result that cannot be encoded is left as it is."""
     content: bytes = b""
     """The body of `set`, unless there is an obstacle."""
     obstacle: Obstacle | None = None
@@ -79,6 +74,10 @@ class Load:
     variant: Variant | None = None
     obstacle: Obstacle | None = None
     """Why the call has no usable key, and therefore no name."""
+    first: tuple["Load", Mapping[str, Any]] | None = None
+    """If `name` is a second key, the load that has found a foreign item, and that item."""
+    generation: str | None = None
+    """The generation that the result continues, if it is a refresh."""
     is_running: bool = False
 
     @property
@@ -92,6 +91,10 @@ class Load:
     def slot(self) -> Slot:
         return self.name, self.settings.backend
 
+    @property
+    def _key(self) -> str:
+        return self.first[0]._key if self.first else self.name
+
     def is_nested(self) -> bool:
         """Whether the call comes from a loader of its own item, whose lease it would wait for in vain."""
         return bool(_enclosing.get()) and self.settings.backend in self._enclosing_backends()
@@ -102,7 +105,7 @@ class Load:
 
     def _enclosing_backends(self) -> list[Backend | None]:
         loads = _enclosing.get()
-        return [one.settings.backend for one in loads if one.is_running and one.name == self.name and one.keyspace == self.keyspace]
+        return [one.settings.backend for one in loads if one.is_running and one._key == self._key and one.keyspace == self.keyspace]
 
     async def run(self) -> Loaded:
         """Calls the loader, and encodes its result. Only the loader's own errors are raised."""
@@ -127,41 +130,47 @@ class Load:
 
     def _encode(self, value: object) -> Loaded:
         settings = self.settings
-        data, form = settings.codec.encode(value)
+        data, form, plan = settings.codec.encode(value)
         options = item_options(settings.ttl, settings.stale_ttl, self.tags, settings.backend, settings.strategy, settings.metadata)
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | options
-        marks = given(**{_FORMAT: form, _UNSET: settings.codec.unset_fields(value, form)})
+        is_guarded = plan or (self.variant and self.variant.is_required)
+        marks = given(**{FORMAT: (form or "json") + _GUARD if is_guarded else form, _PLAN: plan and base64.b64encode(_pack(plan)).decode()})
         if self.variant:
-            marks |= self.variant.metadata()
+            marks |= self.variant.metadata(self.generation)
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
-        if _UNSET in marks and len(encode_json(item["metadata"], errors="backslashreplace")) > _METADATA_BYTES_MAX:
-            item |= encode_value(pack(data, marks[_UNSET]))
-            marks = item["metadata"] = item["metadata"] | _PACKED
+        if plan and len(encode_json(item["metadata"], errors="backslashreplace")) > _METADATA_BYTES_MAX:
+            item |= encode_value(_pack([data, form, plan])) | {"metadata": item["metadata"] | _PACKED}
         # The cache refuses a lone surrogate, but the caller still gets the result.
         content = encode_json(item, errors="backslashreplace")
-        return Loaded(self._decode(decode_json(content), marks), content)
+        return Loaded(self._decode(decode_json(content)), content)
 
-    def _decode(self, item: Mapping[str, Any], marks: Mapping[str, Any]) -> Any:
-        data, form, unset = decode_value(item), marks.get(_FORMAT), marks.get(_UNSET)
-        if unset is True:
-            (data, unset), form = unpack(data), "model"
-        value = self.settings.codec.decode(data, form)
-        if unset:
-            restore_unset(value, unset)
-        return value
+    def _decode(self, item: Mapping[str, Any]) -> Any:
+        marks = item.get("metadata") or {}
+        data, form, plan = decode_value(item), marks.get(FORMAT), marks.get(_PLAN)
+        if plan is True:
+            data, form, plan = _unpack(data)
+        elif plan:
+            plan = _unpack(base64.b64decode(plan))
+        return repair(self.settings.codec.decode(data, form and form.removesuffix(_GUARD)), plan)
 
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
-        if self.variant and not self.variant.owns(item):
-            if second_key := self.variant.second_key(self.name, item):
-                raise OtherVariant(replace(self, name=second_key, variant=None), item)
-            raise ForeignItem("it may have been loaded for another variant of the call", item)
-        try:
-            return self._decode(item, item.get("metadata") or {})
-        except Exception as error:
-            # The messages of serializers and validators may quote the value, which does not belong in a log.
-            raise ForeignItem(f"it has another format or type ({type(error).__name__})", item) from error
+        if not self.variant or self.variant.owns(item):
+            with contextlib.suppress(Exception):
+                return self._decode(item)
+        # An item that was never stored is in nobody's way.
+        if "version" not in item:
+            raise ForeignItem(self)
+        raise ForeignItem(replace(self, name=second_key(self.name, item, self.variant), variant=None, first=(self, item)))
+
+
+def _pack(data: object) -> bytes:
+    return zlib.compress(encode_json(data, errors="backslashreplace"))
+
+
+def _unpack(content: bytes) -> Any:
+    return decode_json(zlib.decompress(content))
 
 
 def _cause(value: object, error: Exception) -> str:

@@ -2,29 +2,34 @@
 
 A lease from the cluster picks one loader among all processes. Within a process, only the first caller that misses a key asks for the lease.
 The others wait for its *flight* and then read the cache again, so they never get a value that was invalidated while it was loaded.
+
+Releasing a lease deletes a stale item, so a refresh that fails must let its lease run out. That lease therefore lasts only for a second. A
+second lease, on a key that is never stored, picks the one process that refreshes.
 """
 
-import contextlib
 import threading
 import time
 from collections.abc import Callable, Hashable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
-from ._encoding import Backend, Key, Slot, decode_json, encode_json, given, key_path
+from ._encoding import Backend, Key, Slot, decode_json, decode_text, given, key_path
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
-from ._load import ForeignItem, Load, Loaded, OtherVariant
+from ._load import ForeignItem, Load, Loaded
 from ._lookup import Lookup
 from ._obstacles import Obstacle, in_refusal
 from ._outage import log
 from ._process import PerProcess
 from ._transport import Transport, decode_response
+from ._variants import generation_of, key_beside
 
 REFRESHES_MAX = 16
 """The most background refreshes at a time. Other stale values are served as they are."""
-_LOOKUPS_MAX = 3
-"""Allows for one foreign item and one item of another variant. After that, the loader runs without the cache."""
+_RETRY_SECONDS = 1
+"""The shortest time between the starts of two refreshes of one item, in all processes together."""
+_LOOKUPS_MAX = 4
+"""Allows for a foreign item under the key and under the second keys. After that, the loader runs without the cache."""
 _UNENCODABLE_MAX = 1000
 """The most keys that are remembered for a result that could not be encoded."""
 _WAIT_SECONDS_MAX = 2
@@ -39,27 +44,28 @@ class _Flight:
     """The item, if the cache could not take it. It is empty if the result has no encoded form, so that every caller must load."""
 
 
-class _Lease:
-    """The right to load one key. Whoever asks for it must call `release`."""
+class _SecondKeyRefused(Exception):
+    """The key patterns of the credential, or a low limit on keys, leave no room for a second key."""
 
-    def __init__(self, transport: Transport, load: Load) -> None:
-        self._transport, self._load = transport, load
+
+class _Lease:
+    """The right to load one key. Others wait until its holder calls `store` or `release`, or until its time is over."""
+
+    def __init__(self, transport: Transport, load: Load, seconds: int | None = None) -> None:
+        self._transport, self._load, self._seconds = transport, load, seconds or load.settings.lease
         self.token: str | None = None
         self.may_be_lost = False
         """The lease may have been granted in a response that never arrived. Waiting for it would then be waiting for nobody."""
         self._is_released = False
-        self._age = 0
-        self._asked_at = 0.0
 
     async def acquire(self, wait: float) -> Any:
         """Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read."""
         settings = self._load.settings
-        params = Lookup(settings.backend, is_counted=True).params(lease=settings.lease, wait=int(wait * 1000), stale=settings.stale_ttl > 0)
-        path, self._asked_at = key_path("get", self._load.name), time.monotonic()
+        params = Lookup(settings.backend, is_counted=True).params(lease=self._seconds, wait=int(wait * 1000), stale=settings.stale_ttl > 0)
+        path = key_path("get", self._load.name)
         response = await self._transport.send("GET", path, params=params, fail_fast=True, timeout=self._transport.timeout + wait)
         body = decode_response(response)
-        self.token, self._age = body.get("token"), int(response.headers.get("Age", "0"))
-        self.may_be_lost = response.is_repeat
+        self.token, self.may_be_lost = body.get("token"), response.is_repeat
         if self._is_released:
             # The caller was cancelled while the request was under way.
             await self.release()
@@ -70,27 +76,17 @@ class _Lease:
         await self._transport.send("POST", "set", content, headers={"If-Match": f'"{self.token}"'}, repeatable=True, fail_fast=True)
         self.token = None
 
-    async def restore(self, stale: Mapping[str, Any]) -> None:
-        """Ends the lease by storing the stale item again for a second. It still disappears when it would have."""
-        metadata, settings = stale["metadata"] or {}, self._load.settings
-        lifetime = metadata.get("ringhold_lifetime", settings.ttl + settings.stale_ttl)
-        lifetime -= self._age + int(time.monotonic() - self._asked_at) + 1
-        if lifetime > 1:
-            item = {name: stale[name] for name in ("key", "value", "data_type")} | given(
-                backend=settings.backend, strategy=settings.strategy
-            )
-            await self.store(
-                encode_json(item | {"ttl": 1, "stale_ttl": lifetime - 1, "metadata": metadata | {"ringhold_lifetime": lifetime}})
-            )
-
     async def release(self) -> None:
         token, self.token, self._is_released = self.token, None, True
         if token:
             await self._delete(token, is_first=True)
 
     async def _delete(self, token: str, *, is_first: bool) -> None:
+        path, params = key_path("delete", self._load.name), given(backend=self._load.settings.backend)
         try:
-            await _delete_version(self._transport, self._load, token, fail_fast=is_first)
+            await self._transport.send(
+                "DELETE", path, params=params, headers={"If-Match": f'"{token}"'}, repeatable=True, fail_fast=is_first
+            )
         except ConflictError:
             pass  # The lease has ended already.
         except RingholdError as error:
@@ -104,11 +100,6 @@ class _Lease:
         if retry_after <= self._transport.timeout:
             await self._transport.pause(0, retry_after)
             await self._delete(token, is_first=False)
-
-
-async def _delete_version(transport: Transport, load: Load, version: str, *, fail_fast: bool) -> None:
-    params, headers = given(backend=load.settings.backend), {"If-Match": f'"{version}"'}
-    await transport.send("DELETE", key_path("delete", load.name), params=params, headers=headers, repeatable=True, fail_fast=fail_fast)
 
 
 class _RunningLoads:
@@ -142,11 +133,11 @@ class Loading(Items):
                 if (local := self._local) and (content := local.get(load.slot)):
                     return load.result(decode_json(content)["cache_item"])
                 return await self._find_or_load(load, lookup)
-            except OtherVariant as other:
-                # The variant has an item of its own, which only a counted read protects from eviction.
-                load, lookup = other.load, Lookup(lookup.backend)
             except ForeignItem as foreign:
-                await self._discard(load, foreign)
+                # The result has an item of its own, which only a counted read protects from eviction.
+                load, lookup = foreign.load, Lookup(lookup.backend)
+            except _SecondKeyRefused as refusal:
+                load = await self._displace(*refusal.args)
         return (await self._run(load)).result
 
     async def _delete_results(self, keys: list[Key], backend: Backend | None) -> bool:
@@ -171,23 +162,17 @@ class Loading(Items):
         function = load.function
         self._transport.warn((function, obstacle.kind), f"A result of {function[0]} is returned uncached, because {obstacle}")
 
-    async def _discard(self, load: Load, foreign: ForeignItem) -> None:
-        """Makes room for this call's result, unless the item has been replaced meanwhile."""
-        if not foreign.version:
-            return
-        log.info("The item %r is loaded again, because %s", load.name, foreign)
-        lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
+    async def _displace(self, load: Load, item: Mapping[str, Any], cause: RingholdError) -> Load:
+        """Deletes a foreign item, which has left no other place for the result."""
+        self._transport.warn(
+            (load.function, "second key"),
+            f"The results of {load.function[0]} replace those of other releases, because a second key was refused: {cause}",
+        )
         try:
-            with self._writing([load.name], load.settings.backend):
-                await _delete_version(self._transport, load, foreign.version, fail_fast=True)
-        except ConflictError:
-            # A stale item matches no version. Releasing its lease deletes it.
-            with contextlib.suppress(RingholdError):
-                await shield(lease.acquire(0))
+            await self.delete(decode_text(load.name), backend=item["backend"])
         except RingholdError as error:
-            self._tolerate(error, load)
-        finally:
-            await shield(lease.release())
+            self._tolerate(error, replace(load, first=None))
+        return load
 
     async def _find_or_load(self, load: Load, lookup: Lookup) -> Any:
         # A little longer than a lease, so that this caller can take over from a process that has died.
@@ -210,7 +195,7 @@ class Loading(Items):
                 try:
                     return await self._lead(load, flight, deadline if response else 0)
                 except Exception as error:
-                    flight.error = None if isinstance(error, ForeignItem) else error
+                    flight.error = None if isinstance(error, ForeignItem | _SecondKeyRefused) else error
                     raise
                 finally:
                     with running.lock:
@@ -248,6 +233,9 @@ class Loading(Items):
     async def _store(self, load: Load, lease: _Lease, content: bytes) -> bool:
         """Returns false if the cache is down or refuses the value."""
         try:
+            # An invalidation deletes only the first item, so it does not end the lease on a second key.
+            if load.first and not ((first := await self._peek(load.first[0])) and generation_of(first) == generation_of(load.first[1])):
+                return True
             with self._writing([load.name], load.settings.backend):
                 await lease.store(content)
         except ConflictError:
@@ -263,6 +251,13 @@ class Loading(Items):
             return False
         return True
 
+    async def _peek(self, load: Load) -> Any:
+        """Returns the item that the cluster has at the moment, or None."""
+        lookup = Lookup(load.settings.backend, is_counted=True)
+        return decode_response(await self._send_read(load.name, lookup, stale=load.settings.stale_ttl > 0, fail_fast=True)).get(
+            "cache_item"
+        )
+
     def _serve(self, load: Load, response: Mapping[str, Any]) -> Any:
         value = load.result(response["cache_item"])
         if response.get("stale"):
@@ -274,27 +269,49 @@ class Loading(Items):
         return value
 
     async def _refresh(self, load: Load) -> None:
-        lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
+        turn, shield = _Lease(self._transport, replace(load, name=key_beside(load.name, "refresh"))), self._transport.runtime.shield
         try:
-            response = await shield(lease.acquire(0))
-            if lease.token:
-                try:
-                    content = (await self._run(load)).content
-                except Exception:  # noqa: BLE001
-                    log.exception("The refresh of %r has failed", load.name)
-                    # A release would delete the stale value, which is needed most when the loader fails.
-                    if response["found"]:
-                        await lease.restore(response["cache_item"])
-                else:
-                    if content:
-                        await self._store(load, lease, content)
+            try:
+                await shield(turn.acquire(0))
+            except RingholdError as error:
+                if not _refuses_key(error):
+                    raise
+                # The item's own lease must then keep the other processes from refreshing it.
+                await self._reload(load, load.settings.lease)
+            if turn.token:
+                await self._reload(load, _RETRY_SECONDS)
         except RingholdError as error:
             self._transport.report(f"The refresh of {load.name!r} has failed", error)
+        finally:
+            await shield(turn.release())
+
+    async def _reload(self, load: Load, seconds: int) -> None:
+        lease, shield = _Lease(self._transport, load, seconds), self._transport.runtime.shield
+        await shield(lease.acquire(0))
+        # The item is read again, because the lease guards only against the invalidations that come after it.
+        if not lease.token or not (stale := await self._peek(load)):
+            return await shield(lease.release())
+        try:
+            content = (await self._run(replace(load, generation=generation_of(stale)))).content
+        except Exception:  # noqa: BLE001
+            return log.exception("The refresh of %r has failed", load.name)
+        try:
+            if content:
+                await self._store(load, lease, content)
+            if lease.token:
+                # The lease may have run out. If the stale item is still there, neither its key nor its tags have been invalidated.
+                await shield(lease.release())
+                await shield((lease := _Lease(self._transport, load)).acquire(0))
+                is_intact = lease.token and (item := await self._peek(load)) and item["version"] == stale["version"]
+                if content and is_intact and _tags(decode_json(content)) <= _tags(stale):
+                    await self._store(load, lease, content)
         finally:
             await shield(lease.release())
 
     def _tolerate(self, error: RingholdError, load: Load) -> None:
         """Raises an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache."""
+        if load.first and _refuses_key(error):
+            raise _SecondKeyRefused(*load.first, error)
         if obstacle := in_refusal(error):
             self._warn_uncached(load, obstacle)
             return
@@ -304,3 +321,11 @@ class Loading(Items):
         if error.status in (401, 403, 422) and (load.settings.backend or not is_upgrading):
             raise error
         self._transport.report(f"Loading {load.name!r} without the cache", error)
+
+
+def _refuses_key(error: RingholdError) -> bool:
+    return error.status == 403 or getattr(in_refusal(error), "kind", None) == "key"
+
+
+def _tags(item: Mapping[str, Any]) -> set[str]:
+    return set((item.get("metadata") or {}).get("tags") or ())

@@ -9,7 +9,7 @@ from ._errors import RingholdError
 _KEY_BYTES_MAX = 4096
 """No router accepts a longer key, and a much longer one would not even fit into a request."""
 _REMEDIES = {
-    "type": "Return JSON or bytes, name the result's type in the return annotation of a @cached function, or pass serializer=",
+    "type": "Convert it, name the result's type in the return annotation of a @cached function, or pass serializer=",
     "size": "Return less, pass a serializer= that compresses, or raise the limit",
     "key": "Use a shorter key of valid text, such as a hash, or raise CACHE_MAX_KEY_LENGTH",
     "arguments": "Give @cached a key= function that returns text, or give the argument's class a __cache_key__ method",

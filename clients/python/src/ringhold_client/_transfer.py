@@ -1,20 +1,37 @@
 """The calls that warm the cache and export its items."""
 
-from collections.abc import AsyncGenerator, Awaitable, Mapping
+from collections.abc import AsyncGenerator, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
 
 from ._arguments import checked
-from ._encoding import Backend, Item, Key, decode_json, decode_text, encode_key, encode_value, given, item_fields, key_path
-from ._errors import BatchError, RingholdError, api_error, batch_error
+from ._encoding import (
+    Backend,
+    Item,
+    Key,
+    decode_item,
+    decode_json,
+    decode_text,
+    encode_key,
+    encode_value,
+    given,
+    item_fields,
+    item_options,
+    key_path,
+    tag_list,
+)
+from ._errors import RingholdError, api_error, batch_error
 from ._http.messages import Response
-from ._items import Items, K
+from ._items import PAGE_SIZE, Items, K
 
 _LINE_BYTES_MAX = 1 << 28
 """Allows for the largest readable value with every byte escaped."""
 _WARM_ATTEMPTS = 3
 """How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit."""
+_PLACEHOLDER_SECONDS = 5
+"""Only the route `warm` gets an item past the popular ones of a full cache. After an eviction, each tagged item therefore takes
+the place of a copy without tags, which must end soon if that write fails."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,34 +52,85 @@ class ExportedItem(Item):
     key: Key
     record: dict[str, Any] = field(compare=False, repr=False)
     """The item with all its fields as JSON, in the form that an import reads."""
+    line: str = field(default="", compare=False, repr=False)
+    """The record as JSON text, with every number as it is stored."""
 
 
 @checked
 class Transfer(Items):
-    async def warm(self, values: Mapping[K, object], *, ttl: int | None = None, backend: Backend | None = None) -> WarmResult:
-        """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail or do not fit."""
-        keys, evictions = {encode_key(key): key for key in values}, list[Any]()
+    async def warm(
+        self, values: Mapping[K, object], *, ttl: int | None = None, tags: Iterable[str] = (), backend: Backend | None = None
+    ) -> WarmResult:
+        """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail or do not fit.
+
+        Without `tags`, an item that exists keeps its own.
+        """
+        keys, given_tags = {encode_key(key): key for key in values}, tag_list(tags)
         if any("data_type" in encode_value(value) for value in values.values()):
             raise TypeError("warm takes JSON values; store bytes with set_many")
-        entries = {key: {name: values[key]} for name, key in keys.items()}
-        pending, errors, lost = entries, dict[Key, RingholdError](), dict[Key, RingholdError]()
+        names = {key: name for name, key in keys.items()}
+        own_tags, errors = ({}, {}) if given_tags else await self._tags_of(names, backend)
+        items = {
+            key: self._marked_in_batch(
+                {"key": name, "value": values[key]} | item_options(ttl, 0, own_tags.get(key, given_tags), backend, None, None), key
+            )
+            for key, name in names.items()
+            if key not in errors
+        }
         with self._writing(keys, backend):
-            for _ in range(_WARM_ATTEMPTS):
-                errors |= await _key_errors(
-                    self._batch("warm", pending, given(ttl=ttl, backend=backend), lambda body: evictions.append(body.get("evicted_count")))
-                )
-                # Each request checks only its own items, and a later one may have evicted them.
-                if len(evictions) > 1 and any(evictions):
-                    lost = await self._evicted({key: name for name, key in keys.items() if key not in errors}, backend)
-                if not (pending := {key: entry for key, entry in entries.items() if key in lost}):
-                    break
-        if errors := errors | lost:
-            raise batch_error(errors, len(errors), len(entries))
-        return WarmResult(stored=len(entries), skipped=0, evicted=None if None in evictions else sum(evictions))
+            evicted, failed = await self._store_warmed(items, ttl, backend)
+        if errors := errors | failed:
+            raise batch_error(errors, len(errors), len(names))
+        return WarmResult(stored=len(names), skipped=0, evicted=evicted)
+
+    async def _store_warmed(
+        self, items: Mapping[K, Any], ttl: int | None, backend: Backend | None
+    ) -> tuple[int | None, dict[Key, RingholdError]]:
+        """Returns the number of evictions, and the errors. The route `warm` takes no metadata, and `set-batch` reports no evictions."""
+        pending, evictions, errors, lost = items, list[Any](), dict[Key, RingholdError](), dict[Key, RingholdError]()
+        for attempt in range(_WARM_ATTEMPTS):
+            plain = _as_warmed({key: item for key, item in pending.items() if "metadata" not in item})
+            params = given(ttl=ttl, backend=backend)
+            errors |= (await self._batch("warm", plain, params, lambda body: evictions.append(body.get("evicted_count"))))[1]
+            if others := [key for key, item in items.items() if "metadata" in item and key not in errors]:
+                before = await self._eviction_count(backend)
+                for at in range(0, len(others), PAGE_SIZE):
+                    part = {key: items[key] for key in others[at : at + PAGE_SIZE]}
+                    if attempt:
+                        await self._batch("warm", _as_warmed(part), given(ttl=_PLACEHOLDER_SECONDS, backend=backend))
+                    errors |= (await self._batch("set-batch", part, {}))[1]
+                after = await self._eviction_count(backend)
+                evictions.append(None if before is None or after is None else max(0, after - before))
+            # Each request of `warm` checks only its own items, and a later one may have evicted them.
+            if others or (len(evictions) > 1 and any(evictions)):
+                lost = await self._evicted({key: item["key"] for key, item in items.items() if key not in errors}, backend)
+            if not (pending := {key: item for key, item in items.items() if key in lost}):
+                break
+        return None if None in evictions else sum(evictions), errors | lost
+
+    async def _tags_of(self, names: Mapping[K, str], backend: Backend | None) -> tuple[dict[K, list[str]], dict[Key, RingholdError]]:
+        """Returns the tags of the items that exist, and the errors of the keys whose tags are unknown."""
+        try:
+            results, errors = await self._batch("get-batch", names, given(backend=backend, peek=True, stale=True))
+        except RingholdError as error:
+            if error.status != 403:
+                raise
+            self._transport.warn("warm", f"Without tags=, warm drops the tags of existing items, because it may not read them: {error}")
+            return {}, {}
+        tags = {key: item.tags for key, result in results.items() if (item := decode_item(result))}
+        # An unreadable item can still be replaced.
+        return tags, {key: error for key, error in errors.items() if error.code != "unreadable_value"}
+
+    async def _eviction_count(self, backend: Backend | None) -> int | None:
+        """A warm-up succeeds without the count, which not every credential may read."""
+        try:
+            return int((await self._transport.call("GET", "stats", params=given(backend=backend)))["statistics"]["eviction_count"])
+        except RingholdError:
+            return None
 
     async def _evicted(self, names: Mapping[K, str], backend: Backend | None) -> dict[Key, RingholdError]:
         try:
-            return await _key_errors(self._batch("warm-check", names, given(backend=backend)))
+            return (await self._batch("warm-check", names, given(backend=backend)))[1]
         except RingholdError as error:
             if error.status == 404:  # A router of release 0.6.0 lacks the check.
                 return {}
@@ -78,7 +146,7 @@ class Transfer(Items):
         response = await self._transport.send(
             "POST", key_path("warm", source), params=params, repeatable=True, stream=True, timeout=timeout
         )
-        (summary,) = [line async for line in _lines(response) if "success" in line]
+        (summary,) = [line async for line, _ in _lines(response) if "success" in line]
         if errors := {decode_text(one["key"]): api_error(one["error"]) for one in summary["errors"]}:
             raise batch_error(errors, summary["failed_count"], summary["total_items"])
         return WarmResult(stored=summary["successful_count"], skipped=summary["skipped_count"], evicted=summary.get("evicted_count"))
@@ -87,22 +155,22 @@ class Transfer(Items):
         """Yields the items that match the glob. If some are missing, it raises `UnavailableError` after the others."""
         response = await self._transport.send("GET", "export", params=given(format="ndjson", pattern=pattern, backend=backend), stream=True)
         async with aclosing(_lines(response)) as lines:
-            async for line in lines:
+            async for line, text in lines:
                 if "success" not in line:
-                    yield ExportedItem(key=decode_text(line["key"]), record=line, **item_fields(line))
+                    # An import expects a summary at the end of a file that begins exactly like a router's export.
+                    record, spaced = {"exported_at": None} | line, "{ " + text[1:].decode()
+                    yield ExportedItem(key=decode_text(line["key"]), record=record, line=spaced, **item_fields(line))
 
 
-async def _key_errors(batch: Awaitable[object]) -> dict[Key, RingholdError]:
-    """Returns the error of each key that fails in a batch."""
-    try:
-        await batch
-    except BatchError as error:
-        return dict(error.errors)
-    return {}
+def _as_warmed(items: Mapping[K, Any]) -> dict[K, object]:
+    return {key: {item["key"]: item["value"]} for key, item in items.items()}
 
 
-async def _lines(response: Response) -> AsyncGenerator[Any, None]:
-    """Yields the lines of an NDJSON response up to its summary, which has the field `success`. Raises unless that is complete."""
+async def _lines(response: Response) -> AsyncGenerator[tuple[Any, bytes], None]:
+    """Yields the decoded lines of an NDJSON response with their text, up to its summary, which has the field `success`.
+
+    Raises unless the summary says that the response is complete.
+    """
     rest, stream = bytearray(), response.stream
     try:
         if not stream or not response.headers.get("Content-Type", "").startswith("application/x-ndjson"):
@@ -112,13 +180,13 @@ async def _lines(response: Response) -> AsyncGenerator[Any, None]:
             if b"\n" not in chunk:
                 continue
             *texts, rest = rest.split(b"\n")
-            for line in (decode_json(bytes(text)) for text in texts if text):
+            for line, text in ((decode_json(text), text) for text in map(bytes, texts) if text):
                 if line.get("success") is False:
                     # "Not applied" would hold only for the last page.
                     raise api_error(line["error"] | {"outcome": "unknown"})
                 if line.get("complete") is False:
                     raise api_error(line | {"code": "incomplete", "detail": "Some items are unreadable, or their nodes did not respond"})
-                yield line
+                yield line, text
                 if "success" in line:
                     return
         raise api_error({"code": "incomplete", "detail": "The response has ended or stalled before its last line"})

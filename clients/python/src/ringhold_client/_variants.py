@@ -1,4 +1,4 @@
-"""Calls that share a default key, and where their results are kept.
+"""Calls that share a key and may have different results, such as those of two releases of an application.
 
 The first result is stored under the key, with the *mark* of its variant and a random *generation*. The others have second keys that are
 derived from that generation. Once the first item is gone, nobody can derive them again, so deleting one key invalidates all variants.
@@ -9,7 +9,10 @@ import secrets
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 
+FORMAT = "ringhold_format"
 _VARIANT, _GENERATION = "ringhold_variant", "ringhold_generation"
+_STEM_BYTES_MAX = 250 - 33
+"""Leaves room for a hash within the routers' default limit on keys."""
 
 
 class Variant(NamedTuple):
@@ -17,24 +20,35 @@ class Variant(NamedTuple):
 
     mark: str
     is_required: bool
-    """Whether an item without any mark is a miss."""
+    """Whether an item without any marks, as `set` stores it, is a miss."""
     depends_on: Literal["code", "attributes", "identity"] = "code"
-    """What it tells apart: only modules and folders, also the values of attributes, or also objects that cannot be compared."""
+    """What it tells apart: only code and types, also the values of attributes, or also objects that cannot be compared."""
 
-    def metadata(self) -> dict[str, str]:
-        """Returns the metadata for a new first item."""
-        return {_VARIANT: self.mark, _GENERATION: secrets.token_hex(8)}
+    def metadata(self, generation: str | None = None) -> dict[str, str]:
+        """Returns the metadata for a first item."""
+        return {_VARIANT: self.mark, _GENERATION: generation or secrets.token_hex(8)}
 
     def owns(self, item: Mapping[str, Any]) -> bool:
         metadata = item.get("metadata") or {}
-        return bool(metadata[_VARIANT] == self.mark) if _VARIANT in metadata else not self.is_required
+        return bool(metadata[_VARIANT] == self.mark) if _VARIANT in metadata else not self.is_required and FORMAT not in metadata
 
-    def second_key(self, key: str, item: Mapping[str, Any]) -> str | None:
-        """Replaces the hash of a default key, so that the result fits the same key patterns and length limit."""
-        if not (generation := (item.get("metadata") or {}).get(_GENERATION)):
-            return None
-        function, _, digest = key.rpartition(":")
-        return f"{function}:{hashlib.sha256(f'{digest}{generation}{self.mark}'.encode()).hexdigest()[: len(digest)]}"
+
+def generation_of(item: Mapping[str, Any]) -> str:
+    """An item that was stored without a generation has a new one after every write."""
+    return str((item["metadata"] or {}).get(_GENERATION) or f"{item['version']} {item['created_at']}")
+
+
+def second_key(key: str, first: Mapping[str, Any], variant: Variant | None) -> str:
+    return key_beside(key, generation_of(first), variant.mark if variant else "")
+
+
+def key_beside(key: str, *labels: str) -> str:
+    """Derives a key that starts like this one, so that it fits the same prefixes."""
+    return f"{key.encode()[:_STEM_BYTES_MAX].decode(errors='ignore')}#{digest(key, *labels)}"
+
+
+def digest(*texts: str) -> str:
+    return hashlib.sha256("\0".join(texts).encode(errors="backslashreplace")).hexdigest()[:32]
 
 
 class VariantKey(str):
@@ -43,9 +57,7 @@ class VariantKey(str):
     variant: Variant
 
 
-def with_variant(text: str, variant: Variant | None) -> str:
-    if not variant:
-        return text
+def with_variant(text: str, variant: Variant) -> str:
     key = VariantKey(text)
     key.variant = variant
     return key
@@ -56,6 +68,6 @@ def variant_of(key: object) -> Variant | None:
 
 
 def marked(item: dict[str, Any], key: object) -> dict[str, Any]:
-    """Adds to the body of a write what the call of `key` needs in order to accept it."""
+    """Adds to the body of a write the marks by which the call of `key` accepts it, and others do not."""
     variant = variant_of(key)
-    return item | {"metadata": item.get("metadata", {}) | variant.metadata()} if variant and variant.is_required else item
+    return item | {"metadata": item.get("metadata", {}) | variant.metadata()} if variant else item

@@ -1,7 +1,6 @@
 """The default cache key of `@cached`: the function's name, and a hash of its object and its arguments."""
 
 import functools
-import hashlib
 import inspect
 import types
 import uuid
@@ -10,7 +9,7 @@ from typing import Any
 
 from .._obstacles import Obstacle
 from .._outage import log
-from .._variants import Variant, with_variant
+from .._variants import Variant, digest
 from .description import PLAIN_TYPES, Description, OpaqueOwner, Undescribable
 from .names import Name, signature_of
 from .variant import VariantDescription
@@ -39,9 +38,6 @@ class DefaultKey:
         self._template = f"dict({','.join(fields)})"
         self._arity = len(fields) if is_positional and self._owner is None else None
 
-    def __call__(self, /, *args: Any, **kwargs: Any) -> str:
-        return with_variant(*self.derive(args, kwargs))
-
     def derive(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> tuple[str, Variant | None]:
         """Returns the key, and the variant if the key alone does not identify the call."""
         if len(args) == self._arity and not kwargs and PLAIN_TYPES.issuperset(map(type, args)):
@@ -61,14 +57,14 @@ class DefaultKey:
         return bound.arguments if self._owner is None else (self._owner, bound.arguments)
 
     def _key(self, inputs: str) -> str:
-        return f"{self._name.text}:{_hash(self._name.origin.stable + inputs)}"
+        return f"{self._name.text}:{digest(self._name.origin.stable + inputs)}"
 
     @functools.cached_property
     def _function_variant(self) -> Variant | None:
         origin = self._name.origin
         if origin.is_ambiguous:
             _warn_once(self._name.text, "another function has the same name")
-        return Variant(_hash(origin.exact), True, "identity" if origin.is_ambiguous else "code") if origin.exact else None
+        return Variant(digest(origin.exact), True, "identity" if origin.is_ambiguous else "code") if origin.exact else None
 
     def _variant(self, inputs: object) -> Variant:
         description = VariantDescription()
@@ -80,10 +76,10 @@ class DefaultKey:
             return Variant(uuid.uuid4().hex, True, "identity")
         if description.opaque_type:
             _warn_once(self._name.text, f"they may depend on a {description.opaque_type}, which cannot be compared by value")
-        mark = _hash(self._name.origin.exact + text)
+        mark = digest(self._name.origin.exact + text)
         if description.has_state:
             return Variant(mark, True, "identity" if description.opaque_type else "attributes")
-        return self._function_variant._replace(mark=mark) if self._function_variant else Variant(mark, is_required=False)
+        return self._function_variant._replace(mark=mark) if self._function_variant else Variant(mark, True)
 
 
 def _owner_of(function: Callable[..., Any]) -> object:
@@ -100,7 +96,3 @@ def _owner_of(function: Callable[..., Any]) -> object:
 @functools.lru_cache(maxsize=1024)
 def _warn_once(function: str, reason: str) -> None:
     log.warning("The results of %s are not shared with other processes, because %s. Pass key= to @cached.", function, reason)
-
-
-def _hash(text: str) -> str:
-    return hashlib.sha256(text.encode(errors="backslashreplace")).hexdigest()[:32]

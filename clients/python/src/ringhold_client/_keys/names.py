@@ -21,7 +21,7 @@ class Origin(NamedTuple):
     stable: str = ""
     """Goes into the key. For a script it is the file name, which is the same in every deployment."""
     exact: str = ""
-    """Goes into the variant. For a script it is the path."""
+    """Goes into the variant, if only its identity tells the function from others."""
     is_ambiguous: bool = False
 
 
@@ -71,7 +71,7 @@ class Name:
         holder = self._scope.get(first)
         for part in rest:
             holder = getattr(holder, part, None)
-        return _layers(getattr(holder, "__func__", holder))
+        return layers(getattr(holder, "__func__", holder))
 
 
 def signature_of(function: Callable[..., Any]) -> inspect.Signature:
@@ -96,12 +96,11 @@ def locate(module: str, scope: Mapping[str, Any] | None = None) -> tuple[str, Or
 
 @functools.cache
 def _script_origin(path: str) -> Origin:
-    """Resolves the path once, because a deployment may point a link in it to another folder while this process runs."""
-    resolved = os.path.realpath(path)
-    return Origin(os.path.basename(resolved), resolved)
+    """Resolves the path once, because a deployment may point a link in it to another file while this process runs."""
+    return Origin(os.path.basename(os.path.realpath(path)))
 
 
-def _layers(function: Any) -> Iterator[Any]:
+def layers(function: Any) -> Iterator[Any]:
     # The bound keeps a cycle of wrappers from hanging the program.
     for _ in range(sys.getrecursionlimit()):
         if function is None:

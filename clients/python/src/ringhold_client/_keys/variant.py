@@ -1,4 +1,4 @@
-"""Writes arguments with all that their key leaves out: the modules of classes, the paths of scripts, and attributes that are not fields."""
+"""Writes arguments with all that their key leaves out: the modules of classes, and attributes that are not fields."""
 
 import asyncio
 import concurrent.futures
@@ -51,7 +51,7 @@ class VariantDescription(Description):
 
     def _origin(self, origin: Origin) -> str:
         self.has_state |= bool(origin.exact)
-        return origin.exact
+        return origin.stable + origin.exact
 
     def _qualify(self, text: str, detail: object) -> str:
         return f"{text}@{detail}"

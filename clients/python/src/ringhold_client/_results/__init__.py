@@ -2,7 +2,6 @@
 
 - `codecs` picks the format of an item.
 - `annotations` says which types a return annotation names.
-- `values` writes a result as JSON, and checks that it comes back unchanged.
-- `converters` restores JSON from an annotation, and `dictionary_keys` restores only the keys.
-- `unset_fields` restores which fields of a Pydantic model were set.
+- `values` writes a result as JSON, and `converters` restores JSON from an annotation.
+- `plans` records and repairs what has changed even so.
 """

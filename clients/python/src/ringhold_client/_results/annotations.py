@@ -2,19 +2,78 @@
 
 import collections
 import collections.abc
+import contextlib
 import dataclasses
 import enum
 import functools
+import inspect
+import types
 import typing
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from .._keys.description import is_pydantic
+from .._keys.names import signature_of
 from .values import TEXTS
 
 DICTIONARIES = (collections.Counter, collections.OrderedDict)
 """The subclasses of `dict` that are restored. A `defaultdict` is not, because its annotation does not name its factory."""
 MAPPINGS = (dict, collections.abc.Mapping, collections.abc.MutableMapping, collections.defaultdict, *DICTIONARIES)
+
+
+def return_type(function: Callable[..., Any]) -> tuple[Any, object]:
+    """Returns a function's return annotation, and the class that `Self` stands for. An annotation that cannot be resolved is `Any`."""
+    scope = getattr(inspect.unwrap(function), "__globals__", {})
+    owner = scope.get(getattr(function, "__qualname__", "").rpartition(".")[0])
+    try:
+        return _resolve(signature_of(function).return_annotation, scope), owner
+    except Exception:  # noqa: BLE001
+        return Any, owner
+
+
+def _resolve(annotation: object, scope: dict[str, Any]) -> Any:
+    """An unknown name, such as one imported only for type checkers, counts as `Any`."""
+
+    def holder() -> None: ...
+
+    holder.__annotations__ = {"return": annotation}
+    try:
+        return typing.get_type_hints(holder, scope, {})["return"]
+    except NameError as error:
+        if not error.name or error.name in scope:
+            raise
+        return _resolve(annotation, scope | {error.name: Any})
+
+
+def describe_type(annotation: Any, owner: object) -> str:
+    """Writes a type, and the fields of all classes in it, as text that is the same under any version of Python."""
+    classes: dict[Any, str] = {}
+
+    def describe(one: Any) -> str:
+        kind, args = owner if one is typing.Self else typing.get_origin(one) or one, typing.get_args(one)
+        if kind is typing.Annotated:
+            return describe(args[0])
+        if kind in (typing.Union, types.UnionType, typing.Literal):
+            return "|".join(sorted(map(repr if kind is typing.Literal else describe, args)))
+        name = getattr(kind, "__name__", type(kind).__name__)
+        if isinstance(kind, collections.abc.Hashable) and kind not in classes:
+            classes[kind] = ""
+            classes[kind] = "".join(f"{name}.{field}: {describe(hint)};" for field, hint in _fields_of(kind).items())
+        return f"{name}[{','.join(map(describe, args))}]"
+
+    return describe(annotation) + "".join(sorted(classes.values()))
+
+
+def _fields_of(kind: Any) -> dict[str, Any]:
+    if is_pydantic(kind):
+        return {name: field.annotation for name, field in kind.model_fields.items()}
+    if isinstance(kind, enum.EnumType):
+        return dict.fromkeys(kind.__members__)
+    if dataclasses.is_dataclass(kind) or is_typed_dict(kind) or is_named_tuple(kind):
+        return hints_of(kind)
+    with contextlib.suppress(NameError):
+        return {"": alias} if (alias := alias_of(kind)) else {}
+    return {}
 
 
 def has_model(annotation: Any, owner: object) -> bool:

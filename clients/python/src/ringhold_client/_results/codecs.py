@@ -1,23 +1,17 @@
 """Picks the format in which a result is stored.
 
-An item's metadata names its *format* unless it is plain JSON or bytes. A deployment that changes a function's result type or serializer
-finds the old items under the same keys, and must not take them for results.
-
-The formats are `serializer`, `model` (restored from the annotation), `keys` (only dictionary keys are restored) and `json` (nothing is).
+An item's metadata names its *format*: `serializer`, `model` (restored from the annotation) or `json` (not converted). An item without a
+format is plain JSON or bytes, as `set` stores them.
 """
 
-import inspect
-import typing
-from collections.abc import Callable
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
-from .._encoding import decode_json, decode_value, encode_json, encode_value
-from .._keys.names import signature_of
+from .._encoding import decode_json, encode_json
+from .._keys.code import fingerprint
 from .annotations import exceeds_json, has_model
 from .converters import converter_of
-from .dictionary_keys import KeyRestorer
-from .unset_fields import describe_unset
-from .values import difference, dump
+from .plans import Misfit, plan_of
+from .values import dump, is_json
 
 
 class Serializer(Protocol):
@@ -30,26 +24,38 @@ class Serializer(Protocol):
         """Gets what `dumps` has returned."""
 
 
-class Misfit(TypeError):
-    """A result would not come back as it is. The message quotes no value."""
+class Encoded(NamedTuple):
+    data: object
+    """Bytes or a JSON value."""
+    form: str | None
+    plan: object = None
 
 
 class Codec:
-    """Stores bytes and JSON values as they are."""
+    """Stores bytes, and JSON values with dates, tuples and keys other than text."""
 
-    def encode(self, value: object) -> tuple[object, str | None]:
-        """Returns bytes or a JSON value, and its format. Raises an exception of any type if it cannot."""
-        return value, None
+    fingerprint = ""
+    """Tells one serializer from another."""
+    _forms: tuple[str | None, ...] = (None,)
+    """The formats that are tried for a result, in this order. The first is that of plain JSON."""
+
+    def encode(self, value: object) -> Encoded:
+        """Raises an exception of any type if the value would not come back as it is."""
+        if type(value) is bytes or is_json(value):
+            return Encoded(value, self._forms[0])
+        data = decode_json(encode_json(dump(value), errors="backslashreplace"))
+        errors = []
+        for form in self._forms:
+            try:
+                return Encoded(data, form, plan_of(value, self.decode(data, form)))
+            except Exception as error:  # noqa: BLE001
+                errors.append(error)
+        raise errors[-1]
 
     def decode(self, data: Any, form: str | None) -> Any:
         """Raises an exception of any type if the data is not a result."""
-        if form:
-            _expect(form, "json", "keys")
+        _expect(form, None, "json")
         return data
-
-    def unset_fields(self, value: object, form: str | None) -> str | None:
-        """Returns what `restore_unset` needs, if the value has models that `decode` would mark as completely set."""
-        return None
 
 
 PLAIN = Codec()
@@ -59,10 +65,10 @@ class SerializerCodec(Codec):
     def __init__(self, serializer: Serializer) -> None:
         if not all(callable(getattr(serializer, name, None)) for name in ("dumps", "loads")):
             raise TypeError("a serializer needs the methods dumps and loads")
-        self._serializer = serializer
+        self._serializer, self.fingerprint = serializer, fingerprint(serializer.dumps, serializer.loads)
 
-    def encode(self, value: object) -> tuple[object, str | None]:
-        return self._serializer.dumps(value), "serializer"
+    def encode(self, value: object) -> Encoded:
+        return Encoded(self._serializer.dumps(value), "serializer")
 
     def decode(self, data: Any, form: str | None) -> Any:
         _expect(form, "serializer")
@@ -70,65 +76,27 @@ class SerializerCodec(Codec):
 
 
 class _ModelCodec(Codec):
-    def __init__(self, annotation: Any, owner: object) -> None:
-        self._annotation = annotation
-        self._convert, self._keys = converter_of(annotation, owner), KeyRestorer(annotation)
+    # A function may return plain JSON in spite of its annotation, such as a dictionary that a web framework converts later.
+    _forms = ("json", "model")
 
-    def encode(self, value: object) -> tuple[object, str | None]:
-        try:
-            return self._dump(value), "model"
-        except TypeError:
-            # A function may return plain JSON in spite of its annotation, such as a dictionary that a web framework converts later.
-            # A framework reads a named tuple by its attributes, which a list lacks.
-            if _is_plain(value) and not _has_named_tuple(value):
-                return value, self._best_format(value, "json", "keys")
-            raise
+    def __init__(self, annotation: Any, owner: object) -> None:
+        self._annotation, self._convert = annotation, converter_of(annotation, owner)
 
     def decode(self, data: Any, form: str | None) -> Any:
-        _expect(form, "model", "json", "keys")
-        if form == "keys":
-            return self._keys.restore(data)
-        return self._convert(data) if form == "model" else data
-
-    def unset_fields(self, value: object, form: str | None) -> str | None:
-        return describe_unset(value) if form == "model" else None
-
-    def _best_format(self, value: object, *forms: str | None) -> str | None:
-        """Returns the first format in which a JSON value comes back equal, or else one that keeps as many of its keys as is safe."""
-        data = decode_value(decode_json(encode_json(encode_value(value), errors="backslashreplace")))
-        for form in forms:
-            if self.decode(data, form) == value:
-                return form
-        restored = self.decode(data, "keys")
-        return "json" if restored == data or difference(value, restored) else "keys"
-
-    def _dump(self, value: object) -> object:
-        """Restores the value once, so that one that would come back changed is never stored."""
+        _expect(form, "model", "json")
         try:
-            data = decode_json(encode_json(encode_value(dump(value))["value"], errors="backslashreplace"))
-            lost = difference(value, self.decode(data, "model"))
+            return self._convert(data) if form == "model" else data
         except Exception as error:
             raise Misfit(f"it does not fit its annotation {self._annotation} ({type(error).__name__})") from error
-        if lost:
-            raise Misfit(f"with the annotation {self._annotation}, the cache would lose {lost}")
-        return data
 
 
 class _TypedCodec(_ModelCodec):
-    """Serves annotations without models, such as `dict[int, float]`.
-
-    A result that JSON can hold is stored as plain JSON, so earlier releases, `set` and `get_or_load` can share its item.
-    """
+    """Serves annotations without models, such as `dict[int, float]`. It also takes what `set` has stored."""
 
     def __init__(self, annotation: Any, owner: object) -> None:
         super().__init__(annotation, owner)
-        # A plain item has never been a date or bytes, even if its text looks like one.
+        # What `set` has stored has never been a date or bytes, even if its text looks like one.
         self._convert_plain = converter_of(annotation, owner, is_plain=True)
-
-    def encode(self, value: object) -> tuple[object, str | None]:
-        if isinstance(value, bytes | bytearray | memoryview):
-            return value, None
-        return (value, self._best_format(value, None, "json", "keys")) if _is_plain(value) else (self._dump(value), "model")
 
     def decode(self, data: Any, form: str | None) -> Any:
         if form:
@@ -139,45 +107,14 @@ class _TypedCodec(_ModelCodec):
             return data
 
 
-def codec_of(function: Callable[..., Any]) -> Codec:
-    """Returns the codec for a function's return annotation. One that cannot be resolved is ignored."""
-    scope = getattr(inspect.unwrap(function), "__globals__", {})
-    owner = scope.get(getattr(function, "__qualname__", "").rpartition(".")[0])
+def codec_of(annotation: Any, owner: object) -> Codec:
+    """Returns the codec for a return annotation. One that cannot be inspected is ignored."""
     try:
-        annotation = _resolve(signature_of(function).return_annotation, scope)
         if has_model(annotation, owner):
             return _ModelCodec(annotation, owner)
         return _TypedCodec(annotation, owner) if exceeds_json(annotation, owner) else PLAIN
     except Exception:  # noqa: BLE001
         return PLAIN
-
-
-def _resolve(annotation: object, scope: dict[str, Any]) -> Any:
-    """An unknown name, such as one imported only for type checkers, counts as `Any`."""
-
-    def holder() -> None: ...
-
-    holder.__annotations__ = {"return": annotation}
-    try:
-        return typing.get_type_hints(holder, scope, {})["return"]
-    except NameError as error:
-        if not error.name or error.name in scope:
-            raise
-        return _resolve(annotation, scope | {error.name: Any})
-
-
-def _is_plain(value: object) -> bool:
-    try:
-        encode_json(encode_value(value), errors="backslashreplace")
-    except TypeError:
-        return False
-    return True
-
-
-def _has_named_tuple(value: object) -> bool:
-    if isinstance(value, dict):
-        return any(map(_has_named_tuple, value.values()))
-    return isinstance(value, list | tuple) and (hasattr(value, "_fields") or any(map(_has_named_tuple, value)))
 
 
 def _expect(form: str | None, *known: str | None) -> None:

@@ -16,7 +16,6 @@ from typing import Any, NamedTuple, TypeAlias
 from .._encoding import decode_json, encode_json
 from .._keys.description import is_pydantic
 from .annotations import DICTIONARIES, MAPPINGS, alias_of, hints_of, is_named_tuple, is_typed_dict
-from .dictionary_keys import parse_key
 from .values import TEXTS, dump, reads_names
 
 Convert: TypeAlias = Callable[[Any], Any]
@@ -278,7 +277,9 @@ def _key(key: Converter) -> Convert:
     convert, accepts, passes = key
 
     def convert_parsed(name: str) -> Any:
-        return parsed if type(parsed := parse_key(name)) in passes else convert(parsed)
+        if encode_json(parsed := decode_json(text := name.encode())) != text:
+            raise _misfit(name)
+        return parsed if type(parsed) in passes else convert(parsed)
 
     def convert_text(name: str) -> Any:
         try:

@@ -1,4 +1,4 @@
-"""Writes dataclasses, Pydantic models and other types as JSON values, and checks that they come back unchanged."""
+"""Writes dataclasses, Pydantic models and other types as JSON values."""
 
 import base64
 import dataclasses
@@ -12,8 +12,10 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
-from .._keys.description import hidden_state, is_pydantic
+from .._encoding import encode_json
+from .._keys.description import is_pydantic
 
+_JSON_SCALARS = {str, int, float, bool, type(None)}
 TEXTS: dict[Any, tuple[Callable[[Any], Any], Callable[[Any], Any], list[type]]] = {
     datetime.datetime: (datetime.datetime.isoformat, datetime.datetime.fromisoformat, [str]),
     datetime.date: (datetime.date.isoformat, datetime.date.fromisoformat, [str]),
@@ -27,8 +29,19 @@ TEXTS: dict[Any, tuple[Callable[[Any], Any], Callable[[Any], Any], list[type]]] 
 """How to write and read the types that JSON lacks, and from which types of data. A subclass comes before its base class."""
 
 
+def is_json(value: Any) -> bool:
+    """Whether JSON holds a value as it is. This is several times faster than a comparison with its decoded form."""
+    if type(value) is dict and {str}.issuperset(map(type, value)):
+        value = value.values()
+    elif type(value) is not list:
+        return type(value) in _JSON_SCALARS
+    return all(is_json(item) for item in value if type(item) not in _JSON_SCALARS)
+
+
 def dump(value: Any) -> Any:
     model: Any = type(value)
+    if model in _JSON_SCALARS:
+        return value
     if is_pydantic(model):
         return value.model_dump(mode="json", by_alias=not reads_names(model), round_trip=True)
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
@@ -36,36 +49,14 @@ def dump(value: Any) -> Any:
     if isinstance(value, enum.Enum):
         return dump(value.value)
     if isinstance(value, dict):
-        return {dump(name): dump(item) for name, item in value.items()}
+        return {_dump_key(name): dump(item) for name, item in value.items()}
     if isinstance(value, list | tuple | set | frozenset):
         return [dump(item) for item in value]
     return next((write(value) for kind, (write, *_) in TEXTS.items() if isinstance(value, kind)), value)
 
 
-def difference(value: Any, restored: Any) -> str | None:
-    """Names a part of a value that `dump` and a converter do not bring back as it was, if there is one."""
-    name = type(value).__name__
-    # JSON has always turned tuples into lists.
-    if isinstance(value, list | tuple) and type(restored) in (list, tuple, type(value)):
-        pairs = list(zip(value, restored, strict=True))
-    elif isinstance(value, dict) and isinstance(restored, dict):
-        if len(value) != len(restored):
-            return f"a key of a {name}"
-        keys = [(one, other) for one, other in zip(value, restored, strict=True) if not (type(one) in (int, float) and other == str(one))]
-        pairs = [*keys, *zip(value.values(), restored.values(), strict=True)]
-    elif type(value) is not type(restored):
-        return None if isinstance(value, int | float) and value == restored else f"a {name} that is not annotated as one"
-    elif is_pydantic(type(value)):
-        fields = dict(restored)
-        pairs = [(item, fields.get(field)) for field, item in value] + [(value.__pydantic_private__, restored.__pydantic_private__)]
-    elif dataclasses.is_dataclass(value):
-        if lost := hidden_state(value):
-            return f"the attribute {name}.{next(iter(lost))}, which is not a field"
-        pairs = [(getattr(value, field.name), getattr(restored, field.name)) for field in dataclasses.fields(value)]
-    else:
-        # In the hour that a change of clocks repeats, a time never equals one of another zone.
-        return None if value == restored or (isinstance(value, datetime.datetime) and dump(value) == dump(restored)) else f"a {name}"
-    return next(filter(None, (difference(*pair) for pair in pairs)), None)
+def _dump_key(key: Any) -> str:
+    return name if isinstance(name := dump(key), str) else encode_json(name).decode()
 
 
 @functools.lru_cache(maxsize=1024)
