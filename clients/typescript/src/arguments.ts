@@ -214,7 +214,7 @@ const ASYNC_METHODS: Record<string, Check[]> = {
   getConfig: [inBackend],
   // The router refuses the fields that it does not know.
   updateConfig: [is('an object such as { defaultTtl }', hasFields)],
-  warm: [fields, some({ ttl: finite, backend: text }, () => 'a warm-up cannot apply')],
+  warm: [fields, some({ ttl: finite, tags, backend: text }, () => 'a warm-up cannot apply')],
   warmFrom: [text, some({ ...selection, itemsPerSecond: finite }, () => 'a warm-up cannot apply')],
   getOrLoad: [key, callable, options(load, forWrites)],
   hset: [key, fields, change],

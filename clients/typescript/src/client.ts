@@ -3,12 +3,13 @@
 import { checkArguments, clientOptions } from './arguments.js';
 import { type ApiKey, Credential } from './credential.js';
 import type { Key } from './encoding.js';
-import { Load, type LoadOptions } from './load.js';
+import { codeOf, Load, type LoadOptions } from './load.js';
 import { Loading } from './loading.js';
 import { type LocalCacheOptions, LocalStore } from './local.js';
 import { inKey, inRefusal } from './obstacles.js';
 import { within } from './time.js';
 import { Transport } from './transport.js';
+import { markOf } from './variants.js';
 import { warnOnce } from './warnings.js';
 
 export interface ClientOptions {
@@ -80,17 +81,21 @@ export class Client extends Loading {
     super(transport, localCache && new LocalStore(localCache, transport));
   }
 
-  /** Wraps a function or a method so that its results are cached with `getOrLoad`. */
+  /**
+   * Wraps a function or a method so that its results are cached with `getOrLoad`. Releases that differ in the function's source text or
+   * in its serializer keep their results side by side.
+   */
   cached<A extends unknown[], T, This = unknown>(
     loader: (this: This, ...args: A) => T | Promise<T>,
     { key, tags, ...options }: CachedOptions<A, This>,
   ): CachedFunction<A, T> {
     const client = this;
+    const mark = markOf(loader, ...codeOf(options.serializer));
     async function call(this: unknown, ...args: A): Promise<T> {
       const object = this as This;
       const ownTags = typeof tags === 'function' ? [tags.apply(object, args) ?? []].flat() : tags;
       const ownKey = key.apply(object, args);
-      const load = Object.assign(() => loader.apply(object, args), { original: loader });
+      const load = Object.assign(() => loader.apply(object, args), { original: loader, mark });
       const settings = { ...options, tags: ownTags };
       if (typeof ownKey === 'string' || ownKey instanceof Uint8Array) return client.getOrLoad(ownKey, load, settings);
       // `getOrLoad` would throw for a key of the wrong type, but this one comes from the call's data.

@@ -1,6 +1,6 @@
 /** Converts keys, values and members to and from their forms in the REST API. */
 
-import { checkJson, type OnConversion } from './json.js';
+import { checkJson } from './json.js';
 
 /** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
 export type Key = string | Uint8Array;
@@ -76,7 +76,14 @@ export interface EncodedItem extends EncodedValue {
   ttl: number | null;
   backend: Backend;
   strategy: Strategy;
-  metadata: { tags?: string[]; ringhold_lifetime?: number; ringhold_format?: string } | null;
+  created_at: string;
+  metadata: {
+    tags?: string[];
+    ringhold_format?: string;
+    ringhold_variant?: string;
+    ringhold_generation?: string;
+    [name: string]: unknown;
+  } | null;
 }
 
 export type GetResponse = { token?: string | null } & (
@@ -133,9 +140,9 @@ export function decodeText(text: string): Key {
 
 export const keyPath = (endpoint: string, encodedKey: string) => `${endpoint}/${encodeURIComponent(encodedKey)}`;
 
-export function encodeValue(value: unknown, onConversion?: OnConversion): EncodedValue {
+export function encodeValue(value: unknown): EncodedValue {
   if (value instanceof Uint8Array) return { value: btoa(toBinary(value)), data_type: 'binary' };
-  checkJson(value, onConversion);
+  checkJson(value);
   return { value };
 }
 
@@ -161,8 +168,8 @@ export function withHidden<T extends object>(target: T, hidden: object): T {
 export const slotOf = (name: string, backend: Backend | undefined) => `${backend ?? ''}\n${name}`;
 
 /** The body of `set`. JSON.stringify leaves out the fields that are undefined. */
-export function encodeItem(encodedKey: string, value: unknown, options: ItemOptions, onConversion?: OnConversion) {
-  return { key: encodedKey, ...encodeValue(value, onConversion), ...encodeOptions(options) };
+export function encodeItem(encodedKey: string, value: unknown, options: ItemOptions) {
+  return { key: encodedKey, ...encodeValue(value), ...encodeOptions(options) };
 }
 
 export function encodeOptions({ ttl, staleTtl, tags, backend, strategy, metadata: own }: ItemOptions) {

@@ -47,10 +47,14 @@ export class UnavailableError extends RingholdError {
 }
 
 /** Some keys of a batch have failed. The others were processed. */
-export class BatchError extends RingholdError {
+export class BatchError<T = unknown> extends RingholdError {
   override name = 'BatchError';
 
-  constructor(readonly errors: { key: Key; error: RingholdError }[]) {
+  constructor(
+    readonly errors: { key: Key; error: RingholdError }[],
+    /** For `getMany`, the values in the order of the keys. That of a key that has failed or is missing is undefined. */
+    readonly values: (T | undefined)[] = [],
+  ) {
     const [{ key, error }] = errors;
     super({ code: 'batch_failed', detail: `${errors.length} keys have failed; ${key}: ${error.message}` });
   }

@@ -19,6 +19,7 @@ import {
 import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { type CacheEvent, type EventOptions, follow } from './events.js';
 import { PROGRESS } from './http.js';
+import { exactSum, parseExactly, stringifyExactly } from './integers.js';
 import type { LocalStore } from './local.js';
 import { chunks, inParts, isImpossible, TAGS_MAX } from './parts.js';
 import { now } from './time.js';
@@ -52,8 +53,10 @@ export type OperationResult<O> = O extends Operation
   ? { get: Item | undefined; set: string; delete: boolean; incr: number }[O['op']]
   : never;
 
-type Result = GetResponse & { version: string; value: number };
+type Result = GetResponse & { version: string; value: number | bigint };
 type Results = { results: { result: Result; error?: ErrorBody }[]; evicted_count?: number };
+/** The results of a batch by their places, with the keys that have failed. */
+type Batch = { results: Result[]; errors: BatchError['errors'] };
 type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
 
 /** Makes the reads of one call count as one hit or one miss. */
@@ -81,14 +84,15 @@ export class Items {
   getItem<T = unknown>(key: Key): Promise<Item<T> | undefined>;
   async getItem<T = unknown>(key: Key, { backend }: BackendOptions = {}): Promise<Item<T> | undefined> {
     return decodeItem(
-      await this.transport.call('GET', keyPath('get', encodeKey(key)), undefined, { params: { backend } }),
+      await this.transport.callExactly('GET', keyPath('get', encodeKey(key)), undefined, { params: { backend } }),
     );
   }
 
   /** Stores a Uint8Array or a JSON value, and returns its version. */
   async set(key: Key, value: unknown, options: ItemOptions & Conditions = {}): Promise<string> {
     const body = { ...encodeItem(encodeKey(key), value, options), ...encodeConditions(options) };
-    return (await this.writing([body.key], this.transport.call<Result>('POST', 'set', body), body.backend)).version;
+    return (await this.writing([body.key], this.transport.callExactly<Result>('POST', 'set', body), body.backend))
+      .version;
   }
 
   /** Deletes a key, and returns whether it existed. */
@@ -110,15 +114,17 @@ export class Items {
 
   /** Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter. */
   async incr(key: Key, by = 1, options: { ttl?: number } & StorageOptions = {}): Promise<number> {
-    return (await this.post<Result>('incr', key, { by: checkedAmount(by), ...encodeOptions(options) })).value;
+    return exactSum((await this.post<Result>('incr', key, { by: checkedAmount(by), ...encodeOptions(options) })).value);
   }
 
-  /** Returns the values in the order of the keys. Throws a `BatchError` if some keys fail. */
+  /** Returns the values in the order of the keys. If some keys fail, it throws a `BatchError` that has the other values. */
   getMany<T = unknown>(keys: readonly Key[], options?: BackendOptions): Promise<(T | undefined)[]>;
   getMany<T = unknown>(keys: readonly Key[]): Promise<(T | undefined)[]>;
   async getMany<T = unknown>(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<(T | undefined)[]> {
-    const results = await this.sendBatch('get-batch', keys, keys.map(encodeKey), { backend });
-    return results.map((result) => decodeItem<T>(result)?.value);
+    const { results, errors } = await this.sendBatch('get-batch', keys, Array.from(keys, encodeKey), { backend });
+    const values = keys.map((_, at) => results[at] && decodeItem<T>(results[at])?.value);
+    if (errors.length > 0) throw new BatchError(errors, values);
+    return values;
   }
 
   /** Stores many values, each on its own. Throws a `BatchError` if some keys fail. */
@@ -126,7 +132,7 @@ export class Items {
     const pairs = [...entries];
     const keys = pairs.map(([key]) => key);
     const items = pairs.map(([key, value]) => encodeItem(encodeKey(key), value, options));
-    await this.writing(keys.map(encodeKey), this.sendBatch('set-batch', keys, items), options.backend);
+    await this.writing(keys.map(encodeKey), this.sendBatch('set-batch', keys, items).then(complete), options.backend);
   }
 
   /** Deletes many keys, and returns how many existed. Throws a `BatchError` if some keys fail. */
@@ -134,7 +140,11 @@ export class Items {
   deleteMany(keys: readonly Key[]): Promise<number>;
   async deleteMany(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<number> {
     const names = keys.map(encodeKey);
-    const results = await this.writing(names, this.sendBatch('delete-batch', keys, names, { backend }), backend);
+    const results = await this.writing(
+      names,
+      this.sendBatch('delete-batch', keys, names, { backend }).then(complete),
+      backend,
+    );
     return results.filter(({ found }) => found).length;
   }
 
@@ -144,10 +154,13 @@ export class Items {
   ): Promise<{ [I in keyof O]: OperationResult<O[I]> }> {
     const body = operations.map(encodeOperation);
     const written = body.filter(({ op }) => op !== 'get').map(({ key }) => key);
-    const request = this.transport.call<Results>('POST', 'transaction', body, { repeatable: written.length === 0 });
+    const request = this.transport.callExactly<Results>('POST', 'transaction', body, {
+      repeatable: written.length === 0,
+    });
     const results = (await this.writing(written, request)).results.map(({ result }, at) => {
       const { op } = body[at];
-      return op === 'get' ? decodeItem(result) : { set: result.version, delete: result.found, incr: result.value }[op];
+      if (op === 'incr') return exactSum(result.value);
+      return op === 'get' ? decodeItem(result) : { set: result.version, delete: result.found }[op];
     });
     return results as { [I in keyof O]: OperationResult<O[I]> };
   }
@@ -203,7 +216,7 @@ export class Items {
   protected async read(name: string, options: RequestOptions = {}, lookup: Lookup = {}): Promise<GetResponse> {
     const { local } = this;
     const content = local?.get(name, lookup.backend);
-    if (typeof content === 'string') return JSON.parse(content);
+    if (typeof content === 'string') return parseExactly(content);
     let kept: string | undefined;
     const ticket = local?.beginRead(name, lookup.backend);
     let expiresAt = now();
@@ -211,7 +224,7 @@ export class Items {
       const params = { ...options.params, ...lookup };
       const reply = await this.transport.send('GET', keyPath('get', name), { ...options, params });
       lookup.peek = true;
-      const response = decodeReply<GetResponse>(reply);
+      const response = decodeReply<GetResponse>(reply, parseExactly);
       if (response.found && !response.stale) {
         kept = reply.text;
         // The TTL was rounded up.
@@ -225,7 +238,11 @@ export class Items {
 
   protected post<T>(endpoint: string, key: Key, body: object): Promise<T> {
     const name = encodeKey(key);
-    return this.writing([name], this.transport.call<T>('POST', keyPath(endpoint, name), body), Object(body).backend);
+    return this.writing(
+      [name],
+      this.transport.callExactly<T>('POST', keyPath(endpoint, name), body),
+      Object(body).backend,
+    );
   }
 
   /** Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too. */
@@ -246,35 +263,51 @@ export class Items {
     return result.deleted_count;
   }
 
-  /** Returns the result of each key. Keys that fail alone are retried under the same rules as requests. */
+  /** Returns the result or the error of each key. Keys that fail alone are retried under the same rules as requests. */
   protected async sendBatch(
     path: string,
     keys: readonly Key[],
     entries: readonly unknown[],
     params?: RequestOptions['params'],
     onResponse?: (response: Results) => void,
-  ): Promise<Result[]> {
-    const texts = entries.map((entry) => JSON.stringify(entry));
+  ): Promise<Batch> {
+    const texts = entries.map(stringifyExactly);
     const repeatable = path === 'get-batch' || path === 'warm-check';
     const results: Result[] = [];
     const errors = new Map<number, RingholdError>();
-    const send = async (part: number[]) => {
+    const send = async (part: number[]): Promise<Results['results']> => {
       // A warm-up's entries are objects with one member each, which are merged.
       const body =
         path === 'warm' ? `{${part.map((at) => texts[at].slice(1, -1))}}` : `[${part.map((at) => texts[at])}]`;
-      const response = decodeReply<Results>(await this.transport.send('POST', path, { body, params, repeatable }));
+      const response = decodeReply<Results>(
+        await this.transport.send('POST', path, { body, params, repeatable }),
+        parseExactly,
+      );
       onResponse?.(response);
-      return response.results;
+      const { results } = response;
+      // A response has a size limit too. The values that have not fit are read again.
+      const leftOut = [...part.keys()].filter((at) => repeatable && results[at].error?.code === 'too_large');
+      if (leftOut.length > 0 && leftOut.length < part.length) {
+        for (const [at, entry] of (await send(leftOut.map((at) => part[at]))).entries()) results[leftOut[at]] = entry;
+      }
+      return results;
     };
     let pending = [...texts.keys()];
+    const outcome = () => ({ results, errors: [...errors].map(([at, error]) => ({ key: keys[at], error })) });
     for (let attempt = 0; ; attempt++) {
       for (const chunk of chunks(pending, texts)) {
-        const responses = await (path === 'delete-batch' ? inParts(chunk, send) : send(chunk)).catch((error) => {
+        const responses = await inParts(chunk, send).catch((error) => {
+          if (repeatable && results.length > 0 && error instanceof RingholdError) {
+            // What has arrived is kept. The remaining requests would probably fail too, and take as long.
+            for (const at of pending) if (!(at in results)) errors.set(at, error);
+            return undefined;
+          }
           // "Not applied" holds only for this part of the batch.
           if (results.length + errors.size > 0 && error instanceof RingholdError && error.outcome)
             error.outcome = 'unknown';
           throw error;
         });
+        if (!responses) return outcome();
         for (const [place, { result, error }] of responses.entries()) {
           errors.delete(chunk[place]);
           if (error) errors.set(chunk[place], apiError(error));
@@ -285,9 +318,13 @@ export class Items {
       if (pending.length === 0 || attempt >= this.transport.options.retries) break;
       await this.transport.pause(attempt, 0);
     }
-    if (errors.size > 0) throw new BatchError([...errors].map(([at, error]) => ({ key: keys[at], error })));
-    return results;
+    return outcome();
   }
+}
+
+function complete({ results, errors }: Batch): Result[] {
+  if (errors.length > 0) throw new BatchError(errors);
+  return results;
 }
 
 /** JSON would turn NaN into null, which the API takes as 1. */

@@ -1,8 +1,5 @@
 /** Refuses the values that `JSON.stringify` would silently empty, drop or turn into null. */
 
-/** Is told where a value has an object that JSON stores as a string or a number, such as a Date. */
-export type OnConversion = (place: string, what: string) => void;
-
 /** A part of a value would be lost. */
 export class NotJson extends TypeError {
   constructor(
@@ -15,12 +12,11 @@ export class NotJson extends TypeError {
 }
 
 /** Throws a `TypeError` that names the part of the value that would be lost. A property that is undefined counts as absent. */
-export function checkJson(value: unknown, onConversion?: OnConversion): void {
+export function checkJson(value: unknown): void {
   const path: (string | number)[] = [];
   const ancestors = new Set<object>();
-  const place = () => `value${path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')}`;
   const refuse = (what: string, advice = 'convert it, or give getOrLoad or cached a serializer'): never => {
-    throw new NotJson(`${place()} is ${what}`, advice);
+    throw new NotJson(`${placeOf(path)} is ${what}`, advice);
   };
 
   function visit(given: unknown): void {
@@ -34,7 +30,6 @@ export function checkJson(value: unknown, onConversion?: OnConversion): void {
     if (typeof item === 'number' && !Number.isFinite(item)) refuse(`${item}`);
     if (['function', 'symbol', 'bigint'].includes(typeof item)) refuse(`a ${typeof item}`);
     if (typeof item === 'object' && item !== null) visitParts(item);
-    else if (typeof toJson === 'function') onConversion?.(place(), describe(given as object));
   }
 
   function visitParts(item: object): void {
@@ -52,6 +47,9 @@ export function checkJson(value: unknown, onConversion?: OnConversion): void {
 
   visit(value);
 }
+
+export const placeOf = (path: (string | number)[]) =>
+  `value${path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${step}`)).join('')}`;
 
 /** An instance of a class is stored as its properties, unless what it holds is elsewhere, as with a Map, an Error or a Promise. */
 export function hidesItsContent(item: object): boolean {
@@ -92,6 +90,6 @@ function unboxed(item: unknown): unknown {
   return item instanceof Number || item instanceof String || item instanceof Boolean ? item.valueOf() : item;
 }
 
-function describe(item: object): string {
+export function describe(item: object): string {
   return `an instance of ${item.constructor?.name || Object.prototype.toString.call(item).slice(8, -1)}`;
 }

@@ -1,8 +1,7 @@
 /**
  * One call of `getOrLoad`: its arguments, its loader, and the item that holds its result.
  *
- * An item's metadata names its format unless it is plain JSON or bytes. A deployment that adds or removes a serializer finds the old
- * items under the same keys, and must not take them for results.
+ * An item's metadata names its format unless it is plain JSON or bytes, as `set` stores them.
  */
 
 import {
@@ -15,9 +14,16 @@ import {
   type Key,
   slotOf,
 } from './encoding.js';
+import { parseExactly, stringifyExactly } from './integers.js';
 import { checkJson, NotJson } from './json.js';
 import { inKey, type Obstacle, warnUncached } from './obstacles.js';
+import { type Plan, planOf, repair } from './plans.js';
+import { generationOf, keyBeside, markOf, marks, owns } from './variants.js';
 import type { Warn } from './warnings.js';
+
+const METADATA_BYTES_MAX = 16_384;
+/** Marks a value that holds its own plan, which is too large for the metadata. With this format, no other reader takes it for JSON. */
+const PACKED = { ringhold_format: 'serializer', ringhold_js_plan: true };
 
 /** Converts the results that JSON cannot hold. */
 export interface Serializer {
@@ -34,21 +40,22 @@ export interface LoadOptions extends ItemOptions {
   serializer?: Serializer;
 }
 
-/** `cached` names the application's function as the `original` of its own loader, so that warnings are about that function. */
-export type Loader<T = unknown> = (() => T | Promise<T>) & { original?: { name: string } };
+/** `cached` gives its own loader the application's function as the `original`, which warnings name, and the `mark` of its code. */
+export type Loader<T = unknown> = (() => T | Promise<T>) & { original?: { name: string }; mark?: string };
+
+/** The functions whose code decides how a result is stored. */
+export const codeOf = (serializer?: Serializer) => (serializer ? [serializer.stringify, serializer.parse] : []);
 
 export interface Loaded<T> {
-  /** What later callers get too, such as a string in place of a Date. A result that cannot be encoded is left as it is. */
+  /** A copy, as later callers get it. A result that cannot be encoded is left as it is. */
   result: T;
   /** The body of `set`, if the result can be encoded. */
   text?: string;
 }
 
-/** An item is not a result of this call, although it has its key. It has no version if it was never stored. */
-export class ForeignItem extends Error {
-  constructor(readonly version?: string) {
-    super('The item has another format');
-  }
+/** An item is not a result of this call, although it has its key. `load` keeps the result under a second key, so that both stay. */
+export class ForeignItem {
+  constructor(readonly load: Load) {}
 }
 
 /** The part of Node.js' `AsyncLocalStorage` that is used here. */
@@ -78,6 +85,8 @@ export class Load {
   readonly ttl: number;
   readonly staleTtl: number;
   readonly lease: number;
+  /** The mark of the call's variant. A second key needs none, because it is derived from it. */
+  readonly mark: string | undefined;
   #isRunning = false;
 
   constructor(
@@ -86,6 +95,8 @@ export class Load {
     private readonly loader: Loader,
     readonly options: LoadOptions,
     private readonly warn: Warn,
+    /** The load that has found a foreign item under its key, and that item. This one then has a second key. */
+    readonly first?: { load: Load; item: EncodedItem },
   ) {
     const { ttl, staleTtl = 0, lease = 30 } = options;
     if (![ttl, staleTtl, lease - 1].every((seconds) => Number.isInteger(seconds) && seconds >= 0) || lease > 3600) {
@@ -93,7 +104,11 @@ export class Load {
     }
     [this.ttl, this.staleTtl, this.lease] = [ttl, staleTtl, lease];
     this.obstacle = inKey(key);
-    this.name = this.obstacle ? '' : encodeKey(key);
+    if (first) this.name = keyBeside(first.load.name, generationOf(first.item), first.load.mark ?? '');
+    else {
+      this.name = this.obstacle ? '' : encodeKey(key);
+      this.mark = loader.mark ?? (options.serializer && markOf(...codeOf(options.serializer)));
+    }
     this.backend = options.backend;
     this.slot = slotOf(this.name, this.backend);
     if (options.metadata) {
@@ -116,17 +131,21 @@ export class Load {
 
   #enclosingLoads(): Load[] {
     const loads = enclosing?.getStore() ?? [];
-    return loads.filter((load) => load.#isRunning && load.name === this.name && load.keyspace === this.keyspace);
+    return loads.filter((load) => load.#isRunning && load.#root === this.#root && load.keyspace === this.keyspace);
   }
 
-  /** Calls the loader, and encodes its result. Only the loader's own errors are thrown. */
-  async run<T>(): Promise<Loaded<T>> {
+  get #root(): string {
+    return this.first ? this.first.load.#root : this.name;
+  }
+
+  /** Calls the loader, and encodes its result. Only the loader's own errors are thrown. A refresh continues a `generation`. */
+  async run<T>(generation?: string): Promise<Loaded<T>> {
     const result = (await this.#callLoader()) as T;
     let { obstacle } = this;
     if ([this.options.tags ?? []].flat().some((tag) => typeof tag !== 'string'))
       obstacle ??= { kind: 'tags', cause: 'one of its tags is not a string' };
     try {
-      if (!obstacle) return this.#encode(result);
+      if (!obstacle) return this.#encode(result, generation);
     } catch (error) {
       // The message of a serializer may quote the value.
       obstacle = {
@@ -144,38 +163,43 @@ export class Load {
 
   /** Decodes an item that another call has loaded. Throws `ForeignItem`. */
   result<T>(item: EncodedItem): T {
-    if ((item.metadata?.ringhold_format === 'serializer') !== Boolean(this.options.serializer))
-      throw new ForeignItem(item.version);
     try {
-      return this.#decode(item);
+      if (!this.mark || owns(this.mark, item)) return this.#decode(item);
     } catch {
-      throw new ForeignItem(item.version);
+      // It has another format, or the serializer cannot read it.
     }
-  }
-
-  #encode<T>(value: unknown): Loaded<T> {
-    const { serializer } = this.options;
-    const conversions = new Map<string, string>();
-    const item = serializer
-      ? encodeItem(this.name, serializer.stringify(value), this.options)
-      : encodeItem(this.name, value, this.options, (place, what) =>
-          conversions.set(what, conversions.get(what) ?? place),
-        );
-    const text = JSON.stringify(
-      serializer ? { ...item, metadata: { ...item.metadata, ringhold_format: 'serializer' } } : item,
+    // An item that was never stored is in nobody's way.
+    if (!item.version) throw new ForeignItem(this);
+    throw new ForeignItem(
+      new Load(this.keyspace, this.key, this.loader, this.options, this.warn, { load: this, item }),
     );
-    for (const [what, place] of conversions) this.#warnOfConversion(place, what);
-    return { result: this.#decode(JSON.parse(text)), text };
   }
 
-  #warnOfConversion(place: string, what: string): void {
-    const advice = 'convert it in the loader, or give getOrLoad or cached a serializer';
-    this.warn(what, `In a loader's result, ${place} is ${what}, but callers get what its toJSON returns; ${advice}`);
+  #encode<T>(value: unknown, generation?: string): Loaded<T> {
+    const { serializer } = this.options;
+    const item = encodeItem(this.name, serializer ? serializer.stringify(value) : value, this.options);
+    const plan = serializer ? 0 : planOf(value);
+    const own = {
+      ...(serializer && { ringhold_format: 'serializer' }),
+      ...(plan && { ringhold_format: 'javascript', ringhold_js_plan: plan }),
+      ...(this.mark && marks(this.mark, generation)),
+    };
+    if (Object.keys(own).length > 0) item.metadata = { ...item.metadata, ...own };
+    const isPacked = plan && new TextEncoder().encode(JSON.stringify(item.metadata)).length > METADATA_BYTES_MAX;
+    const text = stringifyExactly(
+      isPacked ? { ...item, value: [value, plan], metadata: { ...item.metadata, ...PACKED } } : item,
+    );
+    return { result: this.#decode(parseExactly(text)), text };
   }
 
   #decode<T>(item: EncodedItem): T {
     const { serializer } = this.options;
-    return serializer ? (serializer.parse(decodeValue<never>(item)) as T) : decodeValue(item);
+    const { ringhold_format: format, ringhold_js_plan: plan = 0, ringhold_plan: planOfPython } = item.metadata ?? {};
+    if (planOfPython || (format === 'serializer' && !plan) !== Boolean(serializer))
+      throw new TypeError('The item has another format');
+    const data = decodeValue<never>(item);
+    if (serializer) return serializer.parse(data) as T;
+    return (plan === true ? repair(data[0], data[1]) : repair(data, plan as Plan)) as T;
   }
 
   async #callLoader(): Promise<unknown> {

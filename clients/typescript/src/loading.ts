@@ -4,19 +4,28 @@
  * A lease from the cluster picks one loader among all processes. Within a process, only the first caller that misses a key asks for
  * the lease. The others wait for its *flight* and then read the cache again, so they never get a value that was invalidated while it
  * was loaded.
+ *
+ * Releasing a lease deletes a stale item, so a refresh that fails must let its lease run out. That lease therefore lasts only for a
+ * second. A second lease, on a key that is never stored, picks the one process that refreshes.
  */
 
-import { type EncodedItem, type GetResponse, type Key, keyPath } from './encoding.js';
+import { decodeText, type EncodedItem, type GetResponse, type Key, keyPath } from './encoding.js';
 import { ConflictError, RingholdError, UnavailableError } from './errors.js';
+import { parseExactly } from './integers.js';
 import type { Lookup } from './items.js';
 import { ForeignItem, Load, type Loaded, type LoadOptions } from './load.js';
 import { inRefusal } from './obstacles.js';
 import { now, within } from './time.js';
 import { Transfer } from './transfer.js';
 import { decodeReply, type Transport } from './transport.js';
+import { generationOf, keyBeside } from './variants.js';
 
 /** The most background refreshes at a time. Other stale values are served as they are. */
 const REFRESHES_MAX = 16;
+/** The shortest time between the starts of two refreshes of one item, in all processes together. */
+const RETRY_SECONDS = 1;
+/** Allows for a foreign item under the key and under the second keys. After that, the loader runs without the cache. */
+const LOOKUPS_MAX = 4;
 const WAIT_SECONDS_MAX = 5;
 /** The most keys that are remembered for a result that could not be encoded. */
 const UNENCODABLE_MAX = 1000;
@@ -24,29 +33,32 @@ const UNENCODABLE_MAX = 1000;
 /** The item that a flight has found, or what it has loaded. Other callers may use the text only if the cache could not take it. */
 type Landing = { found: EncodedItem } | (Loaded<unknown> & { isShared: boolean });
 
-/** The right to load one key. Whoever asks for it must call `release`. */
+/** The key patterns of the credential, or a low limit on keys, leave no room for a second key. */
+class SecondKeyRefused {
+  constructor(readonly cause: unknown) {}
+}
+
+const refusesKey = (error: unknown) => Object(error).status === 403 || inRefusal(error)?.kind === 'key';
+
+/** The right to load one key. Others wait until its holder calls `store` or `release`, or until its time is over. */
 class Lease {
   token?: string | null;
   /** The lease may have been granted in a response that never arrived. Waiting for it would then be waiting for nobody. */
   mayBeLost = false;
-  /** When the item that `acquire` has found was written. */
-  #writtenAt = 0;
 
   constructor(
     private readonly transport: Transport,
-    private readonly load: Load,
+    private readonly load: Pick<Load, 'name' | 'lease' | 'staleTtl' | 'backend'>,
   ) {}
 
   /** Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read. */
   async acquire(wait: number): Promise<GetResponse> {
     const { name, lease, staleTtl, backend } = this.load;
     const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0, backend, peek: true };
-    const askedAt = now();
     const reply = await this.transport.send('GET', keyPath('get', name), { params, wait, failFast: true });
-    const response = decodeReply<GetResponse>(reply);
+    const response = decodeReply<GetResponse>(reply, parseExactly);
     this.mayBeLost = Boolean(reply.isRepeat);
     this.token = response.token;
-    this.#writtenAt = askedAt - Number(reply.headers.get('Age'));
     return response;
   }
 
@@ -61,36 +73,16 @@ class Lease {
     this.token = undefined;
   }
 
-  /** Ends the lease by storing the stale item again for a second. It still disappears when it would have. */
-  async restore({ key, value, data_type, metadata }: EncodedItem): Promise<void> {
-    const lifetime =
-      (metadata?.ringhold_lifetime ?? this.load.ttl + this.load.staleTtl) - Math.ceil(now() - this.#writtenAt);
-    if (lifetime <= 1) return;
-    const item = {
-      key,
-      value,
-      data_type,
-      backend: this.load.backend,
-      strategy: this.load.options.strategy,
-      ttl: 1,
-      stale_ttl: lifetime - 1,
-      metadata: { ...metadata, ringhold_lifetime: lifetime },
-    };
-    await this.store(JSON.stringify(item));
-  }
-
   async release(failFast: boolean): Promise<void> {
     if (!this.token) return;
-    await deleteVersion(this.transport, this.load, this.token, failFast).catch((error) => {
+    const { name, backend } = this.load;
+    const options = { params: { backend }, headers: { 'If-Match': `"${this.token}"` }, repeatable: true, failFast };
+    await this.transport.send('DELETE', keyPath('delete', name), options).catch((error) => {
       // After a conflict, the lease has ended already.
       if (!(error instanceof ConflictError)) throw error;
     });
+    this.token = undefined;
   }
-}
-
-function deleteVersion(transport: Transport, { name, backend }: Load, version: string, failFast: boolean) {
-  const options = { params: { backend }, headers: { 'If-Match': `"${version}"` }, repeatable: true, failFast };
-  return transport.send('DELETE', keyPath('delete', name), options);
 }
 
 export class Loading extends Transfer {
@@ -105,38 +97,41 @@ export class Loading extends Transfer {
    * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
    *
    * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background. If the cache is
-   * down, the loader's result is returned. A Uint8Array or a JSON value is cached, and is returned as JSON would restore it. Other
+   * down, the loader's result is returned. A Uint8Array or a JSON value is cached, also with dates in it. Other
    * results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
-    const load = new Load(this.transport.keyspace, key, loader, options, this.transport.warn);
-    const lookup = { backend: load.backend };
-    for (let attempt = 0; attempt < 2 && !load.obstacle && !load.isNested(); attempt++) {
+    let load = new Load(this.transport.keyspace, key, loader, options, this.transport.warn);
+    for (let attempt = 0; attempt < LOOKUPS_MAX && !load.obstacle && !load.isNested(); attempt++) {
       try {
-        return await this.#findOrLoad(load, lookup);
+        // Each item gets a counted read, because only that protects it from eviction.
+        return await this.#findOrLoad(load, { backend: load.backend });
       } catch (error) {
-        if (!(error instanceof ForeignItem)) throw error;
-        if (error.version) await this.#discard(load, error.version);
+        if (error instanceof ForeignItem) load = error.load;
+        else if (error instanceof SecondKeyRefused && load.first) load = await this.#displace(load.first, error.cause);
+        else throw error;
       }
     }
     return (await load.run<T>()).result;
   }
 
-  /** Makes room for this call's result, unless the item has been replaced meanwhile. */
-  async #discard(load: Load, version: string): Promise<void> {
-    try {
-      await this.writing([load.name], deleteVersion(this.transport, load, version, true), load.backend);
-    } catch (error) {
-      if (!(error instanceof ConflictError)) return this.#tolerate(error, load);
-      // A stale item matches no version. Releasing its lease deletes it.
-      const lease = new Lease(this.transport, load);
-      await lease.acquire(0).catch((error) => this.#tolerate(error, load));
-      await this.#release(lease);
-    }
+  /** Deletes a foreign item, which has left no other place for the result. */
+  async #displace({ load, item }: NonNullable<Load['first']>, cause: unknown): Promise<Load> {
+    this.transport.warn(
+      'second key',
+      `Results replace those of other releases, because a second key was refused: ${cause}`,
+    );
+    await this.delete(decodeText(load.name), { backend: item.backend }).catch((error) => {
+      if (refusesKey(error)) throw error;
+      this.transport.report(error);
+    });
+    return load;
   }
 
   async #findOrLoad<T>(load: Load, lookup: Lookup): Promise<T> {
     const { name, slot, staleTtl, lease } = load;
+    // Only the callers of one variant can share a load.
+    const place = `${load.mark}\n${slot}`;
     // A little longer than a lease, so that this caller can take over from a process that has died.
     const deadline = now() + lease + 1;
     while (now() < deadline) {
@@ -148,13 +143,13 @@ export class Loading extends Transfer {
         if (response.stale) this.#startRefresh(load);
         return value;
       }
-      const running = this.#flights.get(slot);
+      const running = this.#flights.get(place);
       const mayWait = !this.#unencodable.has(slot) && !load.mayBeNested();
       if (!running || !mayWait) {
         let flight = this.#lead(load, response ? deadline : 0, mayWait);
         if (mayWait) {
-          flight = flight.finally(() => this.#flights.delete(slot));
-          this.#flights.set(slot, flight);
+          flight = flight.finally(() => this.#flights.delete(place));
+          this.#flights.set(place, flight);
         }
         const landing = await flight;
         return 'found' in landing ? load.result(landing.found) : (landing.result as T);
@@ -163,7 +158,7 @@ export class Loading extends Transfer {
       if (!landing || 'found' in landing) continue;
       // A result that has no encoded form cannot be copied, so every caller loads its own.
       if (landing.text === undefined) break;
-      if (landing.isShared) return load.result(JSON.parse(landing.text));
+      if (landing.isShared) return load.result(parseExactly(landing.text));
     }
     return (await load.run<T>()).result;
   }
@@ -192,6 +187,11 @@ export class Loading extends Transfer {
   /** Returns false if the cache is down or refuses the value. */
   async #store(load: Load, lease: Lease, body: string): Promise<boolean> {
     try {
+      if (load.first) {
+        // An invalidation deletes only the first item, so it does not end the lease on a second key.
+        const item = await this.#peek(load.first.load);
+        if (!item || generationOf(item) !== generationOf(load.first.item)) return true;
+      }
       await this.writing([load.name], lease.store(body), load.backend);
     } catch (error) {
       // A conflict means that the key was written or invalidated during the load, so the value may be outdated.
@@ -204,6 +204,13 @@ export class Loading extends Transfer {
       return false;
     }
     return true;
+  }
+
+  /** Returns the item that the cluster has at the moment. */
+  async #peek({ name, backend, staleTtl }: Load): Promise<EncodedItem | undefined> {
+    const options = { params: { backend, stale: staleTtl > 0, peek: true }, failFast: true };
+    const response = await this.transport.call<GetResponse>('GET', keyPath('get', name), undefined, options);
+    return response.found ? response.cache_item : undefined;
   }
 
   /** Retries in the background, so that the caller does not wait for a cache that is down. */
@@ -227,16 +234,37 @@ export class Loading extends Transfer {
   }
 
   async #refresh(load: Load): Promise<void> {
-    const lease = new Lease(this.transport, load);
-    const response = await lease.acquire(0);
-    if (!lease.token) return;
+    const turn = new Lease(this.transport, { ...load, name: keyBeside(load.name, 'refresh') });
     try {
-      const { text } = await load.run();
+      await turn.acquire(0).catch((error) => {
+        if (!refusesKey(error)) throw error;
+        // The item's own lease must then keep the other processes from refreshing it.
+        return this.#reload(load, load.lease);
+      });
+      if (turn.token) await this.#reload(load, RETRY_SECONDS);
+    } finally {
+      await this.#release(turn);
+    }
+  }
+
+  async #reload(load: Load, seconds: number): Promise<void> {
+    let lease = new Lease(this.transport, { ...load, lease: seconds });
+    await lease.acquire(0);
+    // The item is read again, because the lease guards only against the invalidations that come after it.
+    const stale = lease.token && (await this.#peek(load));
+    if (!stale) return this.#release(lease);
+    const { text } = await load.run(generationOf(stale));
+    try {
       if (text !== undefined) await this.#store(load, lease, text);
-    } catch (error) {
-      this.transport.report(error);
-      // A release would delete the stale value, which is needed most when the loader fails.
-      if (response.found) await lease.restore(response.cache_item);
+      if (!lease.token) return;
+      // The lease may have run out. If the stale item is still there, neither its key nor its tags have been invalidated.
+      await this.#release(lease);
+      lease = new Lease(this.transport, load);
+      await lease.acquire(0);
+      if (text === undefined || !lease.token || (await this.#peek(load))?.version !== stale.version) return;
+      const { metadata }: EncodedItem = JSON.parse(text);
+      if ((metadata?.tags ?? []).every((tag) => stale.metadata?.tags?.includes(tag)))
+        await this.#store(load, lease, text);
     } finally {
       await this.#release(lease);
     }
@@ -244,6 +272,7 @@ export class Loading extends Transfer {
 
   /** Throws an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache. */
   #tolerate(error: unknown, load: Load): undefined {
+    if (load.first && refusesKey(error)) throw new SecondKeyRefused(error);
     const obstacle = inRefusal(error);
     if (obstacle) {
       load.warnUncached(obstacle);

@@ -7,7 +7,7 @@ import type { Warn } from './warnings.js';
 /** No router accepts a longer key, and a much longer one would not even fit into a request. */
 const KEY_BYTES_MAX = 4096;
 const REMEDIES = {
-  type: 'Return JSON or a Uint8Array, with null in place of undefined, or give a serializer',
+  type: 'Return JSON, which may have dates, or a Uint8Array, with null in place of undefined, or give a serializer',
   size: 'Return less, give a serializer that compresses, or raise the limit',
   key: 'Use a shorter key of valid text, such as a hash, or raise CACHE_MAX_KEY_LENGTH',
   keyType: 'Make the option key return a string',

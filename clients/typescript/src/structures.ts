@@ -2,6 +2,7 @@
 
 import { decodeText, encodeKey, encodeMember, type Key, keyPath } from './encoding.js';
 import { apiError } from './errors.js';
+import { exactSum } from './integers.js';
 import { PAGE_SIZE } from './items.js';
 import { inParts } from './parts.js';
 import { Raw } from './raw.js';
@@ -28,7 +29,7 @@ type Page = { type: string | null; size: number; members: Member[]; next_cursor:
 export const pairs = <V>(given: Pairs<V>): (readonly [Key, V])[] =>
   Symbol.iterator in given ? [...(given as Iterable<readonly [Key, V]>)] : Object.entries(given);
 const encodeScore = (score: number) => (score === Infinity ? 'inf' : score === -Infinity ? '-inf' : score);
-const decodeScore = (score: Score) => (score === 'inf' ? Infinity : score === '-inf' ? -Infinity : score);
+const decodeScore = (score: Score) => (score === 'inf' ? Infinity : score === '-inf' ? -Infinity : Number(score));
 const named = (op: string, members: readonly Key[]) => members.map((member) => ({ op, member: encodeMember(member) }));
 
 /** Each change is atomic, and takes up to 1,000 members. A read or a removal of more takes several requests, so it is not atomic. */
@@ -61,7 +62,8 @@ export class Structures extends Raw {
 
   /** Adds to a field, and returns the sum. */
   async hincr(key: Key, field: Key, by = 1, options?: ChangeOptions): Promise<number> {
-    return (await this.#change<number>(key, 'hash', [{ op: 'increment', field: encodeMember(field), by }], options))[0];
+    const changes = [{ op: 'increment', field: encodeMember(field), by }];
+    return exactSum((await this.#change<number | bigint>(key, 'hash', changes, options))[0]);
   }
 
   /** Adds members to a set, and returns how many are new. */

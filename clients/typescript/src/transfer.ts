@@ -3,31 +3,49 @@
 import {
   type Backend,
   type BackendOptions,
+  decodeItem,
   decodeText,
   decodeValue,
   type EncodedItem,
+  encodeItem,
   encodeKey,
   encodeValue,
+  type GetResponse,
   type Item,
   type Key,
   keyPath,
 } from './encoding.js';
 import { apiError, BatchError, type ErrorBody, type RingholdError } from './errors.js';
 import type { Reply } from './http.js';
-import type { KeySelection } from './items.js';
+import { parseExactly } from './integers.js';
+import { type KeySelection, PAGE_SIZE } from './items.js';
 import { Management } from './management.js';
 import { type Pairs, pairs } from './structures.js';
+import type { RequestOptions } from './transport.js';
 
 /** Allows for the largest readable value with every byte escaped. */
 const LINE_LENGTH_MAX = 1 << 28;
 /** How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit. */
 const WARM_ATTEMPTS = 3;
+/**
+ * Only the route `warm` gets an item past the popular ones of a full cache. After an eviction, each tagged item therefore takes the
+ * place of a copy without tags, which must end soon if that write fails.
+ */
+const PLACEHOLDER_SECONDS = 5;
 
-type KeyErrors = Map<Key, RingholdError>;
+/** One item of a warm-up, with the error of its latest request. */
+interface Entry {
+  key: Key;
+  name: string;
+  value: unknown;
+  tags?: readonly string[];
+  error?: RingholdError;
+}
 
 export interface WarmOptions extends BackendOptions {
   /** In seconds; 0 means that the items never expire. The default is the cluster's. */
   ttl?: number;
+  tags?: readonly string[];
 }
 
 export interface WarmFromOptions extends KeySelection {
@@ -48,6 +66,8 @@ export interface ExportedItem<T = unknown> extends Required<Item<T>> {
   key: Key;
   /** The item with all its fields as JSON, in the form that an import reads. */
   record: Record<string, unknown>;
+  /** The record as JSON text, with every number as it is stored. `JSON.stringify` refuses a record with a BigInt. */
+  line: string;
 }
 
 interface Progress {
@@ -58,42 +78,100 @@ interface Progress {
 }
 
 export class Transfer extends Management {
-  /** Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail or do not fit. */
-  async warm(values: Pairs<unknown>, { ttl, backend }: WarmOptions = {}): Promise<WarmResult> {
+  /**
+   * Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail or do not fit. Without `tags`, an item that
+   * exists keeps its own.
+   */
+  async warm(values: Pairs<unknown>, { ttl, tags, backend }: WarmOptions = {}): Promise<WarmResult> {
     const byName = new Map(pairs(values).map(([key, value]) => [encodeKey(key), { key, value }]));
-    const entries = [...byName].map(([name, { key, value }]) => {
+    const entries = [...byName].map(([name, { key, value }]): Entry => {
       if (encodeValue(value).data_type) throw new TypeError('warm takes JSON values; store bytes with setMany');
-      return { key, name, entry: { [name]: value } };
+      return { key, name, value, tags };
     });
-    const evictions: number[] = [];
-    const store = async () => {
-      let [pending, errors, lost]: [typeof entries, KeyErrors, KeyErrors] = [entries, new Map(), new Map()];
-      for (let attempt = 0; attempt < WARM_ATTEMPTS && pending.length > 0; attempt++) {
-        const [keys, bodies] = [pending.map(({ key }) => key), pending.map(({ entry }) => entry)];
-        const request = this.sendBatch('warm', keys, bodies, { ttl, backend }, (response) => {
-          evictions.push(response.evicted_count ?? Number.NaN);
-        });
-        errors = new Map([...errors, ...(await keyErrors(request))]);
-        // Each request checks only its own items, and a later one may have evicted them.
-        const stored = entries.filter(({ key }) => !errors.has(key));
-        if (evictions.length > 1 && evictions.some(Boolean)) lost = await this.evicted(stored, backend);
-        pending = entries.filter(({ key }) => lost.has(key));
-      }
-      const failed = [...errors, ...lost].map(([key, error]) => ({ key, error }));
-      if (failed.length > 0) throw new BatchError(failed);
-    };
-    await this.writing([...byName.keys()], store(), backend);
-    const evicted = evictions.reduce((sum, count) => sum + count, 0);
+    if (!tags?.length) await this.#readTags(entries, backend);
+    const evicted = await this.writing([...byName.keys()], this.#storeWarmed(entries, ttl, backend), backend);
+    const failed = entries.flatMap(({ key, error }) => (error ? [{ key, error }] : []));
+    if (failed.length > 0) throw new BatchError(failed);
     return { stored: entries.length, skipped: 0, evicted: Number.isNaN(evicted) ? undefined : evicted };
   }
 
-  private evicted(stored: { key: Key; name: string }[], backend?: Backend): Promise<KeyErrors> {
-    const [keys, names] = [stored.map(({ key }) => key), stored.map(({ name }) => name)];
-    return keyErrors(this.sendBatch('warm-check', keys, names, { backend })).catch((error) => {
-      // A router of release 0.6.0 lacks the check.
-      if (error.status === 404) return new Map();
-      throw error;
+  /** Returns the number of evictions, or NaN. The route `warm` takes no tags, and `set-batch` reports no evictions. */
+  async #storeWarmed(entries: Entry[], ttl?: number, backend?: Backend): Promise<number> {
+    const evictions: number[] = [];
+    const count = (response: { evicted_count?: number }) => evictions.push(response.evicted_count ?? Number.NaN);
+    const asWarmed = ({ name, value }: Entry) => ({ [name]: value });
+    const asItem = ({ name, value, tags }: Entry) => encodeItem(name, value, { ttl, tags, backend });
+    let pending = entries.filter(({ error }) => !error);
+    const tagged = pending.filter(({ tags }) => tags?.length);
+    for (let attempt = 0; attempt < WARM_ATTEMPTS && pending.length > 0; attempt++) {
+      await this.#send(
+        'warm',
+        pending.filter(({ tags }) => !tags?.length),
+        asWarmed,
+        { ttl, backend },
+        count,
+      );
+      if (tagged.length > 0) {
+        const before = await this.#evictionCount(backend);
+        const isPending = new Set(pending);
+        for (let at = 0; at < tagged.length; at += PAGE_SIZE) {
+          const part = tagged.slice(at, at + PAGE_SIZE).filter((entry) => !entry.error || isPending.has(entry));
+          if (attempt > 0) await this.#send('warm', part, asWarmed, { ttl: PLACEHOLDER_SECONDS, backend });
+          await this.#send('set-batch', part, asItem);
+        }
+        evictions.push(Math.max(0, (await this.#evictionCount(backend)) - before));
+      }
+      // Each request of `warm` checks only its own items, and a later one may have evicted them.
+      if (attempt === 0 && tagged.length === 0 && !(evictions.length > 1 && evictions.some(Boolean))) break;
+      const stored = entries.filter(({ error }) => !error);
+      await this.#send('warm-check', stored, ({ name }) => name, { backend }).catch((error) => {
+        // A router of release 0.6.0 lacks the check.
+        if (error.status !== 404) throw error;
+      });
+      pending = stored.filter(({ error }) => error);
+    }
+    return evictions.reduce((sum, one) => sum + one, 0);
+  }
+
+  /** Gives each entry the tags of its item, or an error if they are unknown. */
+  async #readTags(entries: Entry[], backend?: Backend): Promise<void> {
+    const params = { backend, peek: true, stale: true };
+    const results = await this.#send('get-batch', entries, ({ name }) => name, params).catch((error) => {
+      if (error.status !== 403) throw error;
+      this.transport.warn(
+        'warm',
+        `Without tags, warm drops the tags of existing items, because it may not read them: ${error}`,
+      );
+      return [];
     });
+    for (const [at, entry] of entries.entries()) {
+      entry.tags = results[at] && decodeItem(results[at])?.tags;
+      // An unreadable item can still be replaced.
+      if (entry.error?.code === 'unreadable_value') entry.error = undefined;
+    }
+  }
+
+  /** A warm-up succeeds without the count, which not every credential may read. */
+  #evictionCount(backend?: Backend): Promise<number> {
+    return this.stats({ backend }).then(
+      ({ statistics }) => statistics.evictionCount,
+      () => Number.NaN,
+    );
+  }
+
+  /** Sends a batch, and records in each entry whether it has failed. */
+  async #send(
+    path: string,
+    entries: Entry[],
+    encode: (entry: Entry) => unknown,
+    params?: RequestOptions['params'],
+    onResponse?: (response: { evicted_count?: number }) => void,
+  ): Promise<GetResponse[]> {
+    const keys = entries.map(({ key }) => key);
+    const { results, errors } = await this.sendBatch(path, keys, entries.map(encode), params, onResponse);
+    const byKey = new Map(errors.map(({ key, error }) => [key, error]));
+    for (const entry of entries) entry.error = byKey.get(entry.key);
+    return results;
   }
 
   /** Copies the items that `backend` lacks from `source`. Throws a `BatchError`, with up to 100 keys, if some fail. */
@@ -106,7 +184,7 @@ export class Transfer extends Management {
     });
     let last: Progress = { successful_count: 0, skipped_count: 0 };
     // A paced copy pauses for a second between two lines.
-    for await (const line of lines<Progress>(reply, this.transport.options.timeout + 1)) last = line;
+    for await (const [line] of lines<Progress>(reply, this.transport.options.timeout + 1)) last = line;
     if (last.errors?.length)
       throw new BatchError(last.errors.map(({ key, error }) => ({ key: decodeText(key), error: apiError(error) })));
     return { stored: last.successful_count, skipped: last.skipped_count, evicted: last.evicted_count };
@@ -116,28 +194,22 @@ export class Transfer extends Management {
   async *export<T = unknown>(selection: KeySelection = {}): AsyncGenerator<ExportedItem<T>, void, undefined> {
     const params = { format: 'ndjson', ...selection };
     const reply = await this.transport.send('GET', 'export', { params, isStream: true });
-    for await (const record of lines<EncodedItem & Record<string, unknown>>(reply, this.transport.options.timeout)) {
-      if (record.success) continue;
+    for await (const [fields, text] of lines<EncodedItem & Record<string, unknown>>(
+      reply,
+      this.transport.options.timeout,
+    )) {
+      if (fields.success) continue;
+      // An import expects a summary at the end of a file that begins exactly like a router's export.
+      const [record, line] = [Object.assign({ exported_at: null }, fields), `{ ${text.slice(1)}`];
       const { version, ttl, backend, strategy } = record;
       const [key, value, metadata] = [decodeText(record.key), decodeValue<T>(record), record.metadata ?? {}];
-      yield { key, value, version, ttl, tags: metadata.tags ?? [], metadata, backend, strategy, record };
+      yield { key, value, version, ttl, tags: metadata.tags ?? [], metadata, backend, strategy, record, line };
     }
   }
 }
 
-/** Returns the error of each key that fails in a batch. */
-async function keyErrors(batch: Promise<unknown>): Promise<KeyErrors> {
-  try {
-    await batch;
-    return new Map();
-  } catch (error) {
-    if (error instanceof BatchError) return new Map(error.errors.map((one) => [one.key, one.error]));
-    throw error;
-  }
-}
-
-/** Yields the lines of an NDJSON response up to its summary, which has the field `success`. Throws unless that is complete. */
-async function* lines<T>({ stream, headers }: Reply, timeout: number): AsyncGenerator<T> {
+/** Yields the lines of an NDJSON response, decoded and as text, up to its summary. Throws unless that says it is complete. */
+async function* lines<T>({ stream, headers }: Reply, timeout: number): AsyncGenerator<[T, string]> {
   const cancel = () => stream?.cancel().catch(() => {});
   const decoder = new TextDecoder();
   try {
@@ -155,7 +227,7 @@ async function* lines<T>({ stream, headers }: Reply, timeout: number): AsyncGene
       texts[0] = rest + texts[0];
       rest = texts.pop() ?? '';
       for (const text of texts.filter(Boolean)) {
-        const line = JSON.parse(text);
+        const line = parseExactly<T & { success?: boolean; complete?: boolean; error: ErrorBody }>(text);
         // "Not applied" would hold only for the last page.
         if (line.success === false) throw apiError({ ...line.error, outcome: 'unknown' });
         if (line.complete === false)
@@ -164,7 +236,7 @@ async function* lines<T>({ stream, headers }: Reply, timeout: number): AsyncGene
             code: 'incomplete',
             detail: 'Some items are unreadable, or their nodes did not respond',
           });
-        yield line;
+        yield [line, text];
         if (line.success) return;
       }
     }

@@ -3,6 +3,7 @@
 import { type Credential, NO_TOKEN } from './credential.js';
 import { apiError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { Http, type HttpRequest, isMiss, NoResponse, type Reply } from './http.js';
+import { parseExactly, stringifyExactly } from './integers.js';
 import { reporter } from './outage.js';
 import { type Router, Routers } from './routers.js';
 import { now } from './time.js';
@@ -56,6 +57,12 @@ export class Transport {
   /** Sends a request, and returns the decoded response. */
   async call<T>(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
     return decodeReply(await this.send(method, path, { ...options, body: JSON.stringify(body) }));
+  }
+
+  /** Works like `call`, for requests and responses with the application's values, whose integers must not be rounded. */
+  async callExactly<T>(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<T> {
+    const text = body === undefined ? undefined : stringifyExactly(body);
+    return decodeReply(await this.send(method, path, { ...options, body: text }), parseExactly<T>);
   }
 
   /** Tries each router in turn, and after a pause all of them again, for as long as that is safe. */
@@ -139,7 +146,7 @@ export class Transport {
     }
     this.routers.recordResponse(router, reply.status, startedAt);
     if ((reply.status >= 200 && reply.status < 300) || isMiss(reply)) return reply;
-    throw apiError(errorBody(reply), reply.status, secondsToWait(reply.headers.get('Retry-After') ?? ''));
+    throw apiError(errorBody(reply, router), reply.status, secondsToWait(reply.headers.get('Retry-After') ?? ''));
   }
 
   async #repeat(router: Router, request: HttpRequest): Promise<Reply> {
@@ -153,11 +160,11 @@ export class Transport {
   }
 }
 
-export function decodeReply<T>({ text, status }: Reply): T {
+export function decodeReply<T>({ text, status }: Reply, parse: (text: string) => T = JSON.parse): T {
   try {
-    return JSON.parse(text);
+    return parse(text);
   } catch {
-    const detail = 'The response is not JSON, so the URL may not be that of a router';
+    const detail = 'The response is not JSON, so it comes from a proxy, or the URL is not that of a router';
     throw apiError({ code: 'http_error', detail, outcome: 'unknown' }, status);
   }
 }
@@ -179,13 +186,17 @@ function secondsToWait(retryAfter: string): number {
   return Math.max(0, Number.isNaN(seconds) ? (Date.parse(retryAfter) - Date.now()) / 1000 || 0 : seconds);
 }
 
-function errorBody({ status, text }: Reply): ErrorBody {
+function errorBody({ status, text }: Reply, router: Router): ErrorBody {
   try {
     const body = JSON.parse(text);
     if (body.request_id) return body;
   } catch {
     // It is not JSON.
   }
-  // The response comes from a proxy, which may have passed the request on.
-  return { code: 'http_error', detail: `HTTP ${status}`, outcome: 'unknown' };
+  // A router sends these without a body, before it has read the request.
+  if ((status === 414 || status === 431) && !text) return { code: 'http_error', detail: `HTTP ${status}` };
+  const advice = status === 413 ? '. Raise its limit on the size of requests' : '';
+  const detail = `A proxy or another server in front of the cache has responded with HTTP ${status} to a request for ${new URL(router.url).host}${advice}`;
+  // After a 5xx, the proxy may have passed the request on.
+  return { code: 'http_error', detail, outcome: status >= 500 ? 'unknown' : undefined };
 }

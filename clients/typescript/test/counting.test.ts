@@ -76,5 +76,5 @@ countingTest('a released lease and an item of another format', async (fixture) =
   await cache.set('k', 1);
   await assertCounted(fixture, { misses: 1, sets: 1, totalItems: 1 });
   equal(await cache.getOrLoad('k', () => 2, { ttl, serializer: JSON }), 2);
-  await assertCounted(fixture, { hits: 1, misses: 1, sets: 2, deletes: 1, totalItems: 1 });
+  await assertCounted(fixture, { hits: 1, misses: 2, sets: 2, totalItems: 2 });
 });

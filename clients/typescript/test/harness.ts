@@ -68,9 +68,13 @@ export class Fixture {
   }
 
   /** Calls the REST API without the client under test. */
-  async api(method: string, path: string, body?: object) {
+  async api(method: string, path: string, body?: object | string) {
     const headers = { 'X-API-Key': API_KEY, 'X-Cache-Namespace': this.namespace, 'Content-Type': 'application/json' };
-    const response = await fetch(`${URL}/api/${path}`, { method, headers, body: JSON.stringify(body) });
+    const response = await fetch(`${URL}/api/${path}`, {
+      method,
+      headers,
+      body: typeof body === 'string' ? body : JSON.stringify(body),
+    });
     ok(response.ok, `${path}: ${response.status}`);
     return response.json();
   }

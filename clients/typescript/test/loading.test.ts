@@ -32,10 +32,7 @@ clusterTest('a crowd causes one load and shares no value', async (fixture) => {
   await until(() => loader.calls.length && urls.length > calls.length);
   loader.open();
   const values = await Promise.all(calls);
-  deepEqual(
-    [values, loader.calls.length, new Set(values).size],
-    [Array(30).fill({ at: '1970-01-01T00:00:00.000Z' }), 1, 30],
-  );
+  deepEqual([values, loader.calls.length, new Set(values).size], [Array(30).fill({ at: new Date(0) }), 1, 30]);
   ok(urls.filter((url) => url.includes('lease=')).length < 10, 'each client waits with one request');
   deepEqual((await fixture.cache.getItem('k'))?.tags, ['t']);
 });
@@ -113,15 +110,59 @@ clusterTest('a stale value is served while it is refreshed', async ({ cache }) =
   equal(loader.calls.length, 1);
 });
 
-clusterTest('a failed refresh keeps the stale value and ends its lease', async (fixture) => {
-  const { cache } = fixture;
-  await cache.getOrLoad('k', () => 'old', { ttl: 1, staleTtl: 600, tags: ['t'] });
+async function makeStale({ cache }: Fixture): Promise<void> {
+  await cache.getOrLoad('k', () => 'old', { ttl: 1, staleTtl: 600, tags: ['tag'] });
   await until(async () => (await cache.get('k')) === undefined);
-  equal(await cache.getOrLoad('k', fail, { ttl: 1, staleTtl: 600, lease: 3600 }), 'old');
-  await cache.close();
-  await until(() => takeLease(fixture));
-  const { value, metadata } = (await fixture.api('GET', 'cache/get/k?stale=true')).cache_item;
-  deepEqual([value, metadata.tags, `${fixture.errors}`], ['old', ['t'], 'RangeError: The loader has failed']);
+}
+
+clusterTest('failed refreshes change nothing and start once a second', async (fixture) => {
+  const read = async () => {
+    const { value, version, created_at, metadata } = (await fixture.api('GET', 'cache/get/k?stale=true')).cache_item;
+    return [value, version, created_at, metadata];
+  };
+  await makeStale(fixture);
+  const [clients, before, beganAt] = [[0, 1, 2].map(() => fixture.connect()), await read(), Date.now()];
+  await until(async () => {
+    for (const client of clients) {
+      const value = await client.getOrLoad('k', fail, { ttl: 1, staleTtl: 600, lease: 3600 });
+      deepEqual([value, await client.get('k')], ['old', undefined]);
+    }
+    return fixture.errors.length >= 3;
+  });
+  ok(Date.now() - beganAt >= 1990);
+  deepEqual([await read(), `${fixture.errors[0]}`], [before, 'RangeError: The loader has failed']);
+  // Nobody waits for the lease of a refresh that has failed.
+  await clients[0].invalidate({ tags: ['tag'] });
+  deepEqual(
+    [await clients[1].getOrLoad('k', () => 'new', { ttl, lease: 3600 }), await clients[2].get('k')],
+    ['new', 'new'],
+  );
+});
+
+for (const change of ['none', 'key', 'tag', 'new tag']) {
+  clusterTest(`a slow refresh runs alone, and is stored unless it is invalidated: ${change}`, async (fixture) => {
+    const [cache, other, loader] = [fixture.connect(), fixture.connect(), gatedLoader('new')];
+    const options = { ttl, staleTtl: 600, tags: change === 'new tag' ? ['tag', change] : ['tag'] };
+    await makeStale(fixture);
+    await cache.getOrLoad('k', loader.load, options);
+    await until(() => loader.calls.length);
+    // The lease on the item lasts for a second.
+    const deadline = Date.now() + 1200;
+    await until(async () => (await other.getOrLoad('k', loader.load, options)) === 'old' && Date.now() > deadline);
+    await other.close();
+    await cache.invalidate({ tags: [change], pattern: change === 'key' ? 'k' : undefined });
+    loader.open();
+    await cache.close();
+    deepEqual([loader.calls.length, await cache.get('k')], [1, change === 'none' ? 'new' : undefined]);
+  });
+}
+
+clusterTest('a credential for one key can refresh it', async (fixture) => {
+  const credential = { name: fixture.namespace, scopes: ['read', 'write'], key_patterns: ['k'] };
+  const cache = fixture.connect({ apiKey: (await fixture.api('POST', 'keys', credential)).api_key });
+  await makeStale(fixture);
+  equal(await cache.getOrLoad('k', () => 'new', { ttl, staleTtl: 600 }), 'old');
+  equal(await until(() => cache.get('k')), 'new');
 });
 
 clusterTest('failing refreshes do not keep a value for ever', async ({ cache }) => {

@@ -31,7 +31,7 @@ clusterTest('what was warmed is exported', async ({ cache }) => {
   deepEqual(new Map(items.map(({ key, value }) => [key, value])), values);
   await rejects(cache.warm({ ['k'.repeat(300)]: 1, good: 1 }), BatchError);
   await rejects(cache.warm({ k: Uint8Array.of(1) }), TypeError);
-  await rejects(cache.warm({ k: 1 }, { tags: ['t'] } as object), TypeError);
+  await rejects(cache.warm({ k: 1 }, { staleTtl: 1 } as object), TypeError);
 });
 
 clusterTest('items are copied between backends, and their export can be imported', async (fixture) => {

@@ -3,7 +3,7 @@
 import { deepEqual, equal, ok, rejects, throws } from 'node:assert/strict';
 import { deserialize, serialize } from 'node:v8';
 import { Client } from '../src/index.js';
-import { clusterTest, fail, URL, until } from './harness.js';
+import { clusterTest, collect, fail, URL, until } from './harness.js';
 
 const ttl = 600;
 const serializer = { stringify: serialize, parse: deserialize };
@@ -85,12 +85,57 @@ clusterTest('an instance is stored if it hides nothing', async ({ cache }) => {
     await rejects(cache.set('k', value), TypeError);
 });
 
-clusterTest('a loaded Date warns once, unless a serializer restores it', async ({ cache, errors }) => {
-  const load = () => ({ orders: [{ at: new Date(0) }] });
-  deepEqual([await cache.getOrLoad('a', load, { ttl, serializer }), errors], [load(), []]);
-  for (const key of ['b', 'c']) equal((await cache.getOrLoad(key, load, { ttl })).orders[0].at, new Date(0).toJSON());
-  equal(errors.length, 1);
-  ok(`${errors[0]}`.includes('value.orders[0].at is an instance of Date'));
+clusterTest('a loaded result with dates comes back unchanged', async ({ cache, errors }) => {
+  const at = new Date(0);
+  const bare = Object.assign(Object.create(null), { at });
+  const mixed = Array.from({ length: 20_000 }, (_, number) => [at, null, [at]][number % 3]);
+  const values = [at, { orders: [{ at }, { at }, { at: at.toJSON() }], absent: undefined, zero: -0 }, bare, mixed];
+  for (const [key, value] of [...values, serialize(1), 2 ** 60].entries()) {
+    for (const loader of [() => value, fail]) deepEqual(await cache.getOrLoad(`${key}`, loader, { ttl }), value);
+  }
+  deepEqual([await cache.get('0'), errors], [at.toJSON(), []]);
+});
+
+clusterTest('any other result that would change is returned uncached, with one warning', async (fixture) => {
+  class Point {
+    x = 1;
+  }
+  const instances = [new Point(), new globalThis.URL('http://a/'), new (class extends Date {})(0), Object(1)];
+  for (const part of [...instances, { toJSON: () => 1 }, { [Symbol()]: 1 }, /a/.exec('a'), 1n]) {
+    const [value, errors] = [{ a: [part] }, [] as unknown[]];
+    const cache = fixture.connect({ onError: (error) => errors.push(error) });
+    for (const key of ['a', 'b']) equal(await cache.getOrLoad(key, () => value, { ttl }), value);
+    ok(
+      errors.length === 1 && /value\.a\[0\].*serializer/.test(`${errors}`) && !(await cache.getItem('a')),
+      `${errors}`,
+    );
+  }
+});
+
+clusterTest('an integer beyond 2^53 is read exactly, or is an error', async (fixture) => {
+  const cache = fixture.connect({ localCache: {} });
+  const text = '{"id":9007199254740993,"ids":[-1234567890123456800,9007199254740991],"text":"\\":9007199254740993"}';
+  const value = { id: 2n ** 53n + 1n, ids: [-1234567890123456800n, 2 ** 53 - 1], text: '":9007199254740993' };
+  await fixture.api('POST', 'cache/set', `{"key":"k","value":${text}}`);
+  const [exported] = await collect(cache.export());
+  const reads = [cache.get('k'), cache.getOrLoad('k', fail, { ttl }), cache.getItem('k').then((item) => item?.value)];
+  const batches = [(await cache.getMany(['k']))[0], (await cache.transact([{ op: 'get', key: 'k' }]))[0]?.value];
+  deepEqual([...(await Promise.all(reads)), ...batches, exported.value], Array(6).fill(value));
+  ok(exported.line.includes(text));
+  throws(() => JSON.stringify(exported.record), TypeError);
+
+  const numbers = [2 ** 53, -(2 ** 60), 1e20, 1e300, 0.1234567890123456];
+  await Promise.all([cache.set('a', numbers), cache.setMany([['b', numbers]]), cache.warm({ c: numbers })]);
+  deepEqual(await cache.getMany(['a', 'b', 'c']), Array(3).fill(numbers));
+
+  const safe = Number.MAX_SAFE_INTEGER;
+  deepEqual(
+    [await cache.incr('n', safe), await cache.hincr('h', 'n', safe), await cache.zincr('z', 'n', 1e18)],
+    [safe, safe, 1e18],
+  );
+  await rejects(cache.incr('n', 2), { name: 'RangeError', message: /applied.*9007199254740993/ });
+  await rejects(cache.hincr('h', 'n', 2), RangeError);
+  await rejects(cache.transact([{ op: 'incr', key: 'n' }]), RangeError);
 });
 
 clusterTest('JSON that the cache refuses reaches the caller', async ({ cache }) => {
@@ -99,14 +144,14 @@ clusterTest('JSON that the cache refuses reaches the caller', async ({ cache }) 
   }
 });
 
-clusterTest('a serializer takes other results, and replaces items of another format', async ({ cache }) => {
+clusterTest('a serializer takes other results, and is not served items of another format', async ({ cache }) => {
   const value = { prices: new Map([[1n, new Date(0)]]) };
   await cache.set('k', 'stale', { ttl: 1, staleTtl: 600 });
   await until(async () => (await cache.get('k')) === undefined);
   for (const options of [{ serializer, staleTtl: 600 }, { serializer: JSON }, {}, { serializer }]) {
     const expected = options.serializer === serializer ? value : [1];
-    deepEqual(await cache.cached(() => expected, { key: () => 'k', ttl, ...options })(), expected);
-    deepEqual(await cache.getOrLoad('k', fail, { ttl, ...options }), expected);
+    for (const loader of [() => expected, fail])
+      deepEqual(await cache.getOrLoad('k', loader, { ttl, ...options }), expected);
   }
 });
 
