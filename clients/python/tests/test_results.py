@@ -141,6 +141,7 @@ def cached(cache: Client, annotation: object, loader: Callable[[], object], **op
         (Envelope, {"user": ANN}),
         (User, {"id": 1, "in spite of": "the annotation"}),
         ("Unknown", [1]),
+        ("dict[int, ([1],)]", {1: 1}),
         (dict[int, float], {7: 9.5}),
         (list[Mapping[UserId, dict[float, dict[bool, int]]]] | None, [{7: {1.5: {True: 1}}}]),
         (dict[int | str | None, int], {7: 1, "a": 2, None: 3}),

@@ -61,7 +61,11 @@ def describe_type(annotation: Any, owner: object) -> str:
             classes[kind] = "".join(f"{name}.{field}: {describe(hint)};" for field, hint in _fields_of(kind).items())
         return f"{name}[{','.join(map(describe, args))}]"
 
-    return describe(annotation) + "".join(sorted(classes.values()))
+    try:
+        return describe(annotation) + "".join(sorted(classes.values()))
+    except Exception:  # noqa: BLE001
+        # Any object can be an annotation, and none may keep its function from being called.
+        return repr(annotation)
 
 
 def _fields_of(kind: Any) -> dict[str, Any]:
