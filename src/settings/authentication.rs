@@ -81,7 +81,8 @@ fn secret(
 ) -> Option<Secret> {
     let text = reader.optional(name, parse::plain)?;
     if !reader.boolean("CACHE_AUTH_ENABLED") {
-        warnings.push(unused(name));
+        // A placeholder was copied with a template, so it shows no wish for authentication.
+        warnings.extend((!is_placeholder(&text)).then(|| unused(name)));
     } else if reader.uses(name) && is_placeholder(&text) {
         reader.refuse(
             name,

@@ -84,7 +84,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_WRITE_STORE", "file", Sets(|s| s.node.backends.write_store == Backend::File)),
     ("CACHE_WRITE_BEHIND_MAX", "7", Sets(|s| s.node.backends.behind_max == 7)),
     ("CACHE_AUTH_ENABLED", "true", Sets(|s| s.router.options.authentication.is_some())),
-    ("CACHE_API_KEY", "your_cache_api_key", Warned),
+    ("CACHE_API_KEY", "an-api-key-without-authentication", Warned),
     ("CACHE_JWT_SECRET", "s", Warned),
     ("CACHE_JWT_PREVIOUS_SECRET", "p", Unlocks("CACHE_JWT_SECRET", "s", |s| s.router.trust.previous_jwt_secret.is_some())),
     ("CACHE_JWT_AUDIENCE", "cache, api", Asks("CACHE_JWT_SECRET as well")),
@@ -319,7 +319,7 @@ fn health_on_every_address_is_advertised_on_the_host_of_the_node() {
 }
 
 #[test]
-fn the_documented_quick_start_file_starts_with_warnings() {
+fn the_documented_quick_start_file_starts_without_warnings() {
     let settings = built(&[
         ("CACHE_BACKEND", "memory"),
         ("CACHE_STRATEGY", "lru"),
@@ -343,8 +343,7 @@ fn the_documented_quick_start_file_starts_with_warnings() {
         ("CACHE_API_KEY", "your_cache_api_key"),
         ("ALLOWED_ORIGINS", "http://localhost:3000,https://yourdomain.com"),
     ]);
-    let names: Vec<_> = settings.warnings.iter().filter_map(|warning| warning.split(' ').next()).collect();
-    assert_eq!(names, ["CACHE_API_KEY"], "{:?}", settings.warnings);
+    assert_eq!(settings.warnings, [""; 0]);
 }
 
 #[test]
