@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     backup::{Shell, assert_says},
-    small::with_files,
+    small::{small, with_files},
 };
 
 /// The number of key groups that are removed one after the other, and of the keys in each.
@@ -206,4 +206,22 @@ async fn a_copy_outlives_a_node() {
     let (summary, ()) = join(copy(&api), kill).await;
     assert_eq!((&summary["success"], &summary["failed_count"]), (&json!(true), &json!(0)), "{summary}");
     assert_eq!(count(&api, "*").await, 2_100, "{summary}");
+}
+
+#[tokio::test]
+async fn a_batch_is_warmed_with_its_tags_past_the_popular_items_of_a_full_cache() {
+    let (_cluster, api) = small(100).await;
+    api.patch("/api/cache/config", &json!({"strategy": "w_tinylfu"})).await.ok();
+    let popular = || (0..100).map(|number| format!("popular{number}"));
+    api.post("/api/cache/warm", &popular().map(|key| (key, 1)).collect()).await.ok();
+    api.post("/api/cache/get-batch", &popular().cycle().take(500).collect()).await.ok();
+    let item = |number| json!({"key": format!("page{number}"), "value": 1, "metadata": {"tags": ["pages"]}});
+    let strays =
+        [json!({"key": "a", "value": 1, "backend": "file"}), json!({"key": "b", "value": 1, "namespace": "other"})];
+    let warmed = api.post("/api/cache/warm-batch", &(0..10).map(item).chain(strays).collect()).await.ok();
+    assert_eq!(
+        json!([warmed["successful_count"], warmed["failed_count"], warmed["evicted_count"]]),
+        json!([10, 2, 10])
+    );
+    assert_eq!(api.post("/api/cache/invalidate", &json!({"tags": ["pages"]})).await.ok()["deleted_count"], 10);
 }

@@ -18,7 +18,7 @@ import {
 import { apiError, BatchError, type ErrorBody, type RingholdError } from './errors.js';
 import type { Reply } from './http.js';
 import { parseExactly } from './integers.js';
-import { type KeySelection, PAGE_SIZE } from './items.js';
+import type { KeySelection } from './items.js';
 import { Management } from './management.js';
 import { type Pairs, pairs } from './structures.js';
 import type { RequestOptions } from './transport.js';
@@ -27,11 +27,6 @@ import type { RequestOptions } from './transport.js';
 const LINE_LENGTH_MAX = 1 << 28;
 /** How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit. */
 const WARM_ATTEMPTS = 3;
-/**
- * Only the route `warm` gets an item past the popular ones of a full cache. After an eviction, each tagged item therefore takes the
- * place of a copy without tags, which must end soon if that write fails.
- */
-const PLACEHOLDER_SECONDS = 5;
 
 /** One item of a warm-up, with the error of its latest request. */
 interface Entry {
@@ -95,34 +90,24 @@ export class Transfer extends Management {
     return { stored: entries.length, skipped: 0, evicted: Number.isNaN(evicted) ? undefined : evicted };
   }
 
-  /** Returns the number of evictions, or NaN. The route `warm` takes no tags, and `set-batch` reports no evictions. */
+  /** Returns the number of evictions, or NaN. */
   async #storeWarmed(entries: Entry[], ttl?: number, backend?: Backend): Promise<number> {
     const evictions: number[] = [];
     const count = (response: { evicted_count?: number }) => evictions.push(response.evicted_count ?? Number.NaN);
-    const asWarmed = ({ name, value }: Entry) => ({ [name]: value });
+    const asValue = ({ name, value }: Entry) => ({ [name]: value });
     const asItem = ({ name, value, tags }: Entry) => encodeItem(name, value, { ttl, tags, backend });
+    const sendTagged = (pending: Entry[]) =>
+      this.#send('warm-batch', pending, asItem, { backend }, count).catch((error) => {
+        if (error.status !== 404) throw error;
+        // A router of release 0.6.0 lacks the route.
+        return this.#send('set-batch', pending, asItem, {}, count);
+      });
     let pending = entries.filter(({ error }) => !error);
-    const tagged = pending.filter(({ tags }) => tags?.length);
     for (let attempt = 0; attempt < WARM_ATTEMPTS && pending.length > 0; attempt++) {
-      await this.#send(
-        'warm',
-        pending.filter(({ tags }) => !tags?.length),
-        asWarmed,
-        { ttl, backend },
-        count,
-      );
-      if (tagged.length > 0) {
-        const before = await this.#evictionCount(backend);
-        const isPending = new Set(pending);
-        for (let at = 0; at < tagged.length; at += PAGE_SIZE) {
-          const part = tagged.slice(at, at + PAGE_SIZE).filter((entry) => !entry.error || isPending.has(entry));
-          if (attempt > 0) await this.#send('warm', part, asWarmed, { ttl: PLACEHOLDER_SECONDS, backend });
-          await this.#send('set-batch', part, asItem);
-        }
-        evictions.push(Math.max(0, (await this.#evictionCount(backend)) - before));
-      }
-      // Each request of `warm` checks only its own items, and a later one may have evicted them.
-      if (attempt === 0 && tagged.length === 0 && !(evictions.length > 1 && evictions.some(Boolean))) break;
+      const hasTags = pending.some(({ tags }) => tags?.length);
+      await (hasTags ? sendTagged(pending) : this.#send('warm', pending, asValue, { ttl, backend }, count));
+      // Each request checks only its own items, and a later one may have evicted them.
+      if (!(evictions.length > 1 && evictions.some(Boolean))) break;
       const stored = entries.filter(({ error }) => !error);
       await this.#send('warm-check', stored, ({ name }) => name, { backend }).catch((error) => {
         // A router of release 0.6.0 lacks the check.
@@ -149,14 +134,6 @@ export class Transfer extends Management {
       // An unreadable item can still be replaced.
       if (entry.error?.code === 'unreadable_value') entry.error = undefined;
     }
-  }
-
-  /** A warm-up succeeds without the count, which not every credential may read. */
-  #evictionCount(backend?: Backend): Promise<number> {
-    return this.stats({ backend }).then(
-      ({ statistics }) => statistics.evictionCount,
-      () => Number.NaN,
-    );
   }
 
   /** Sends a batch, and records in each entry whether it has failed. */

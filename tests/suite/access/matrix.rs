@@ -25,7 +25,7 @@ const CALLS: &[(&str, &str)] = &[
     // A transaction's scopes depend on its operations; the module `transactions` tests them.
     ("post /api/cache/transaction", "K"),
     ("get /api/cache/members/{key}", "Rk"), ("post /api/cache/members/{key}", "Wk"),
-    ("post /api/cache/warm/{source}", "Wn"), ("post /api/cache/warm-check", "Wk"),
+    ("post /api/cache/warm/{source}", "Wn"), ("post /api/cache/warm-check", "Wk"), ("post /api/cache/warm-batch", "Wk"),
     ("get /api/cache/write-behind", "Rc"), ("get /api/cache/write-behind/dead-letters", "Rn"),
     ("post /api/cache/write-behind/dead-letters", "Wn"), ("delete /api/cache/write-behind/dead-letters", "Wn"),
     ("get /api/cache/keys", "Rn"), ("post /api/cache/clear", "Wn"), ("post /api/cache/invalidate", "Wn"),

@@ -1,6 +1,6 @@
 """The calls that warm the cache and export its items."""
 
-from collections.abc import AsyncGenerator, Iterable, Mapping
+from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any
@@ -23,15 +23,12 @@ from ._encoding import (
 )
 from ._errors import RingholdError, api_error, batch_error
 from ._http.messages import Response
-from ._items import PAGE_SIZE, Items, K
+from ._items import Items, K
 
 _LINE_BYTES_MAX = 1 << 28
 """Allows for the largest readable value with every byte escaped."""
 _WARM_ATTEMPTS = 3
 """How often an item is stored before it counts as not fitting. A full cache evicts a few new items even if all fit."""
-_PLACEHOLDER_SECONDS = 5
-"""Only the route `warm` gets an item past the popular ones of a full cache. After an eviction, each tagged item therefore takes
-the place of a copy without tags, which must end soon if that write fails."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,27 +83,30 @@ class Transfer(Items):
     async def _store_warmed(
         self, items: Mapping[K, Any], ttl: int | None, backend: Backend | None
     ) -> tuple[int | None, dict[Key, RingholdError]]:
-        """Returns the number of evictions, and the errors. The route `warm` takes no metadata, and `set-batch` reports no evictions."""
+        """Returns the number of evictions, and the errors."""
         pending, evictions, errors, lost = items, list[Any](), dict[Key, RingholdError](), dict[Key, RingholdError]()
-        for attempt in range(_WARM_ATTEMPTS):
-            plain = _as_warmed({key: item for key, item in pending.items() if "metadata" not in item})
-            params = given(ttl=ttl, backend=backend)
-            errors |= (await self._batch("warm", plain, params, lambda body: evictions.append(body.get("evicted_count"))))[1]
-            if others := [key for key, item in items.items() if "metadata" in item and key not in errors]:
-                before = await self._eviction_count(backend)
-                for at in range(0, len(others), PAGE_SIZE):
-                    part = {key: items[key] for key in others[at : at + PAGE_SIZE]}
-                    if attempt:
-                        await self._batch("warm", _as_warmed(part), given(ttl=_PLACEHOLDER_SECONDS, backend=backend))
-                    errors |= (await self._batch("set-batch", part, {}))[1]
-                after = await self._eviction_count(backend)
-                evictions.append(None if before is None or after is None else max(0, after - before))
-            # Each request of `warm` checks only its own items, and a later one may have evicted them.
-            if others or (len(evictions) > 1 and any(evictions)):
+        for _ in range(_WARM_ATTEMPTS):
+            errors |= await self._send_warmed(pending, ttl, backend, lambda body: evictions.append(body.get("evicted_count")))
+            # Each request checks only its own items, and a later one may have evicted them.
+            if len(evictions) > 1 and any(evictions):
                 lost = await self._evicted({key: item["key"] for key, item in items.items() if key not in errors}, backend)
             if not (pending := {key: item for key, item in items.items() if key in lost}):
                 break
         return None if None in evictions else sum(evictions), errors | lost
+
+    async def _send_warmed(
+        self, items: Mapping[K, Any], ttl: int | None, backend: Backend | None, on_response: Callable[[Any], None]
+    ) -> dict[Key, RingholdError]:
+        if not any("metadata" in item for item in items.values()):
+            values = {key: {item["key"]: item["value"]} for key, item in items.items()}
+            return (await self._batch("warm", values, given(ttl=ttl, backend=backend), on_response))[1]
+        try:
+            return (await self._batch("warm-batch", items, given(backend=backend), on_response))[1]
+        except RingholdError as error:
+            if error.status != 404:
+                raise
+            # A router of release 0.6.0 lacks the route.
+            return (await self._batch("set-batch", items, {}, on_response))[1]
 
     async def _tags_of(self, names: Mapping[K, str], backend: Backend | None) -> tuple[dict[K, list[str]], dict[Key, RingholdError]]:
         """Returns the tags of the items that exist, and the errors of the keys whose tags are unknown."""
@@ -120,13 +120,6 @@ class Transfer(Items):
         tags = {key: item.tags for key, result in results.items() if (item := decode_item(result))}
         # An unreadable item can still be replaced.
         return tags, {key: error for key, error in errors.items() if error.code != "unreadable_value"}
-
-    async def _eviction_count(self, backend: Backend | None) -> int | None:
-        """A warm-up succeeds without the count, which not every credential may read."""
-        try:
-            return int((await self._transport.call("GET", "stats", params=given(backend=backend)))["statistics"]["eviction_count"])
-        except RingholdError:
-            return None
 
     async def _evicted(self, names: Mapping[K, str], backend: Backend | None) -> dict[Key, RingholdError]:
         try:
@@ -160,10 +153,6 @@ class Transfer(Items):
                     # An import expects a summary at the end of a file that begins exactly like a router's export.
                     record, spaced = {"exported_at": None} | line, "{ " + text[1:].decode()
                     yield ExportedItem(key=decode_text(line["key"]), record=record, line=spaced, **item_fields(line))
-
-
-def _as_warmed(items: Mapping[K, Any]) -> dict[K, object]:
-    return {key: {item["key"]: item["value"]} for key, item in items.items()}
 
 
 async def _lines(response: Response) -> AsyncGenerator[tuple[Any, bytes], None]:

@@ -24,7 +24,7 @@ pub fn parse_set<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a>
     parse_set_with(bytes, limits, &set::ONE)
 }
 
-pub(super) fn parse_set_with<'a>(
+pub(crate) fn parse_set_with<'a>(
     bytes: &'a [u8],
     limits: &Limits,
     names: &Names<'_>,

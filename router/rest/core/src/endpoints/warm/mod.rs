@@ -27,11 +27,15 @@ use serde_json::json;
 use self::check::{ATTEMPTS_MAX, Finding, examine};
 use super::{
     batch::{
-        request::{SetItem, parse_warm},
+        request::{SetItem, parse_set_with, parse_warm},
         response::Results,
     },
     items::BATCH,
-    set::{response::Stored, route::stored},
+    set::{
+        request::{ITEM, ItemFault},
+        response::Stored,
+        route::stored,
+    },
 };
 use crate::{
     context::{
@@ -39,21 +43,21 @@ use crate::{
         state::{ApiState, coverage_counts, namespace_name},
     },
     coverage::Coverage,
-    definition::{Endpoint, EndpointBuilder, Input, Raw, word},
-    error::{ApiError, CallKind},
+    definition::{BackendParam, Endpoint, EndpointBuilder, Input, Raw, word},
+    error::{ApiError, CallKind, Location},
     openapi::{
         example::{COVERAGE, body},
         operation::covered,
         schema,
     },
-    parse::{Limits, condition, lifetime},
+    parse::{Limits, condition, lifetime, options::Surroundings},
     respond::ItemResponse,
 };
 
 /// A node has this part of a request's timeout to report its evictions.
 const COUNTERS_TIMEOUT_DIVISOR: u32 = 5;
 
-pub(super) fn definitions(limits: &Limits) -> [Endpoint; 2] {
+pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
     let mut results = Results::new(2);
     ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
     let example = body(|out| out.extend(results.into_warmed(None, &COVERAGE)));
@@ -75,8 +79,19 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 2] {
             )
             .backend_param()
             .required_raw_body("WarmRequest", items)
-            .responds_with(covered("The result for each item.", "WarmResponse", example), BATCH);
-    [endpoint, check::definition()]
+            .responds_with(covered("The result for each item.", "WarmResponse", example.clone()), BATCH);
+    let about = "Like `warm`, for a list of items as `set-batch` takes it, so that each can have its own tags and TTL. All \
+        go to the backend of the query.";
+    let items = json!([{"key": "config:app", "value": 1, "metadata": {"tags": ["config"]}}, {"key": "stats:daily", "value": 2}]);
+    let permission = Permission::Granted(Scope::Write, Reach::Keys);
+    let batch = EndpointBuilder::new(Method::POST, "/api/cache/warm-batch", permission, warm_batch)
+        .about("warmBatch", "batches", "Store items as a warm-up", about)
+        .lenient()
+        .in_namespace()
+        .backend_param()
+        .required_raw_body("SetBatchRequest", items)
+        .responds_with(covered("The result for each item.", "WarmResponse", example), BATCH);
+    [endpoint, batch, check::definition()]
 }
 
 #[derive(Deserialize)]
@@ -97,6 +112,23 @@ async fn warm(api: Arc<ApiState>, input: Input<Raw, WarmParams>) -> Result<ItemR
         item.ttl = query.ttl.map_or(Ttl::Default, lifetime);
     }
     store_warmed(&api, admitted_caller(&head.extensions)?, namespace_name(&head.headers)?, query.backend, &items).await
+}
+
+async fn warm_batch(api: Arc<ApiState>, input: Input<Raw, BackendParam>) -> Result<ItemResponse, ApiError> {
+    let Input { head, query, mut body, deadline, .. } = input;
+    condition::refuse_in_headers(&condition::in_headers(&head.headers)?, |_| false, "give its items `if_absent`")?;
+    let (body, namespace) = (api.json_body(&head.headers, &mut body.0).await?, namespace_name(&head.headers)?);
+    let backend = api.backend(query.backend, deadline, CallKind::Write).await?;
+    let surroundings = Surroundings::new(&api.shared, namespace, head.uri.query());
+    let mut items = parse_set_with(&body, &api.options().limits, &ITEM.within(&surroundings))?;
+    for (at, item) in items.iter_mut().enumerate() {
+        let Ok(set) = item else { continue };
+        if set.backend.replace(backend).is_some_and(|own| own != backend) {
+            let fault = Location::item(at).fault("value_error", &["backend"], "Name a warm-up's backend in the query");
+            *item = Err(ItemFault { key: Some(set.key.clone()), error: ApiError::invalid(fault) });
+        }
+    }
+    store_warmed(&api, admitted_caller(&head.extensions)?, namespace, Some(backend), &items).await
 }
 
 /// Stores the items, and reports the evictions meanwhile.

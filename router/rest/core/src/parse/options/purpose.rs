@@ -33,6 +33,7 @@ impl Purpose {
     pub(crate) fn of_route(path: &str) -> Self {
         match path.strip_prefix("/api/").unwrap_or_default() {
             "cache/warm" => Self::Warm,
+            "cache/warm-batch" => Self::Set,
             "cache/members/{*key}" => Self::Members,
             "cache/config" | "cluster/backup/foreign-rows" => Self::Read,
             "cache/analytics/advice" => Self::Other,
@@ -77,7 +78,8 @@ impl Purpose {
             (Kind::Backend, _) => "this call uses the default backend, and `get?backend=` reads from another",
             (Kind::Tag, Self::Listing) => "`keys?tag=` selects items by tag",
             (Kind::Tag, Self::RawPut) => "give each tag as `?tag=`",
-            (Kind::Tag, Self::Warm | Self::Touch) => "`set` and `set-batch` take `metadata.tags` in the body",
+            (Kind::Tag, Self::Warm) => "`warm-batch` takes items with `metadata.tags`",
+            (Kind::Tag, Self::Touch) => "`set` and `set-batch` take `metadata.tags` in the body",
             (Kind::Tag, _) => r#"give tags in the body, as `"metadata": {"tags": [...]}`"#,
             (Kind::Pattern, Self::Warm) => "this call stores every key, and `warm/{source}?pattern=` copies some",
             (Kind::Pattern, Self::Members) => "`?name=` selects one member",
