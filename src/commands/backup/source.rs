@@ -2,7 +2,7 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
-use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
+use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE, wire::BackendState};
 
 use super::file::{Space, SpaceSize};
 use crate::{
@@ -101,13 +101,16 @@ pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Fa
 pub(super) async fn becomes_healthy(api: &Retrying, state: &ClusterState, backend: Backend) -> Result<bool, Failure> {
     let mut retries = api.retries();
     // The database may be SQLite, whose trouble concerns just one node's disk.
-    let names_all_primaries = |detail: String| {
+    let names_all_primaries = |detail: &str| {
         state.ranges.iter().filter_map(|record| record.primary).all(|node| detail.contains(&format!("node {node}: ")))
     };
     let has_failed = |check: &Fields<'_>| {
-        check.text("name").as_deref() == Some(backend.as_str())
-            && check.get("ok").is_some_and(|ok| ok.get() == "false")
-            && (backend != Backend::Database || check.text("detail").is_some_and(names_all_primaries))
+        let (detail, is_ok) =
+            (check.text("detail").unwrap_or_default(), check.get("ok").is_none_or(|ok| ok.get() != "false"));
+        // The check of a server that was never used passes while that is down.
+        let is_down = detail.contains(BackendState::UNNEEDED)
+            || (!is_ok && (backend != Backend::Database || names_all_primaries(&detail)));
+        check.text("name").as_deref() == Some(backend.as_str()) && is_down
     };
     while api
         .call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/health"), None)

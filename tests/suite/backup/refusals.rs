@@ -159,7 +159,7 @@ async fn refuse_or_skip(mut server: Server, backend: &str) {
     server.kill();
     wait::until("the outage to be noticed", async || {
         let checks = target.api().get("/health").await.json()["checks"].take();
-        checks.as_array()?.iter().any(|check| check["name"] == backend && check["ok"] == false).then_some(())
+        checks.as_array()?.iter().any(|check| check["name"] == backend && check["detail"] != "answers").then_some(())
     })
     .await;
     let said = changes_nothing(&shell, &target, "restore saved --on-conflict replace", 1).await;
