@@ -128,7 +128,11 @@ async fn a_server_that_is_away_at_the_start_keeps_nobody_from_starting() {
     let api = cluster.api();
     wait::until("the router to serve", async || (api.get("/readyz").await.status == 200).then_some(())).await;
     for backend in ["redis", "memcached", "database"] {
-        degraded(&api, backend).await;
+        let is_noted = |note: &Value| note.as_str().is_some_and(|note| note.starts_with(backend));
+        wait::until("a note of the outage", async || {
+            health(&api).await["notes"].as_array()?.iter().any(is_noted).then_some(())
+        })
+        .await;
         refused(&api, backend).await;
     }
     set(&api, "memory", json!({"key": "k", "value": 1})).await;
@@ -163,6 +167,7 @@ async fn only_administrators_see_why_a_backend_refuses_writes() {
         Cluster::start_with(Options { nodes: 1, backends: server.settings.clone(), router, ..Options::default() })
             .await;
     let api = cluster.api();
+    set(&api.with_key(KEY), "redis", json!({"key": "k", "value": 1})).await;
     server.ask("CONFIG SET maxmemory 1\r\n");
     degraded(&api, "redis").await;
     for (caller, sees_reason) in [(api.clone(), false), (api.with_key("wrong"), false), (api.with_key(KEY), true)] {
