@@ -15,7 +15,7 @@ COUNTERS = ("hits", "misses", "sets", "deletes", "evictions", "expired", "invali
 
 
 def assert_counted(namespace: str, uses: dict[str, int] | None, backend: str = "memory", **expected: int) -> None:
-    """`uses` are the reads and writes of each key that exists. The counters that are not named must be 0."""
+    """`uses` are the reads and writes of each key. The counters that are not named must be 0."""
     counters = api("GET", f"cache/stats?backend={backend}", namespace=namespace)["raw_stats"]
     assert {name: counters[name] for name in COUNTERS} == dict.fromkeys(COUNTERS, 0) | expected
     hot_keys = api("GET", f"cache/analytics/hot-keys?backend={backend}", namespace=namespace)["hot_keys"]
@@ -37,7 +37,7 @@ def test_single_calls_and_batches(cache: Client, namespace: str, backend: Backen
     cache.get_raw("b", backend=backend)
     cache.get_item("d", backend=backend)
     assert len(list(cache.export(backend=backend))) == len(list(cache.keys(backend=backend))) == 3
-    assert_counted(namespace, {"a": 6, "b": 3, "c": 1}, backend, hits=6, misses=3, sets=3, total_items=3)
+    assert_counted(namespace, {"a": 6, "b": 3, "c": 1, "d": 2}, backend, hits=6, misses=3, sets=3, total_items=3)
     cache.delete_many(["b", "d"], backend=backend)
     cache.invalidate(pattern="c")
     assert_counted(namespace, None, backend, hits=6, misses=3, sets=3, deletes=1, invalidated=1, total_items=1)

@@ -105,7 +105,7 @@ def test_tagged_items_get_past_the_popular_ones_of_a_full_cache(cache: Client) -
 
 def test_a_credential_that_may_only_write_can_warm(connect: Connect, namespace: str, caplog: pytest.LogCaptureFixture) -> None:
     cache = connect(api_key=api("POST", "keys", {"name": namespace, "scopes": ["write"]})["api_key"])
-    assert cache.warm({"a": 1}, tags=["t"]) == WarmResult(stored=1, skipped=0, evicted=None) and not caplog.text
+    assert cache.warm({"a": 1}, tags=["t"]) == WarmResult(stored=1, skipped=0, evicted=0) and not caplog.text
     assert cache.warm({"b": 1}).stored == 1 and "drops the tags" in caplog.text
 
 

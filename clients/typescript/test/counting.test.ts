@@ -7,7 +7,7 @@ import { clusterTest, collect, type Fixture, fail, gate, until } from './harness
 const ZEROS = { hits: 0, misses: 0, sets: 0, deletes: 0, evictions: 0, expired: 0, invalidated: 0, totalItems: 0 };
 const ttl = 600;
 
-/** The counters that are not named must be 0. `uses` are the reads and writes of each key that exists. */
+/** The counters that are not named must be 0. `uses` are the reads and writes of each key. */
 async function assertCounted(
   fixture: Fixture,
   expected: Partial<RawStats>,
@@ -42,7 +42,7 @@ for (const backend of ['memory', 'file'] as const) {
     await cache.getItem('d', { backend });
     await collect(cache.export({ backend }));
     const counted = { hits: 6, misses: 3, sets: 3 };
-    await assertCounted(fixture, { ...counted, totalItems: 3 }, { a: 6, b: 3, c: 1 }, backend);
+    await assertCounted(fixture, { ...counted, totalItems: 3 }, { a: 6, b: 3, c: 1, d: 2 }, backend);
     await cache.deleteMany(['b', 'd'], { backend });
     await cache.invalidate({ pattern: 'c' });
     await assertCounted(fixture, { ...counted, deletes: 1, invalidated: 1, totalItems: 1 }, undefined, backend);
