@@ -54,6 +54,7 @@ mod settings;
 mod sick_disks;
 mod signals;
 mod stops;
+mod stored_releases;
 mod strangers;
 mod tls;
 mod tokens;
