@@ -17,7 +17,6 @@ mod doctor;
 mod encryption_keys;
 mod export;
 mod export_folder;
-mod field_ttls;
 mod health;
 mod import;
 mod input;

@@ -20,7 +20,7 @@
 //! - A handover does not wait for the former primary to drain. The new primary needs its promise anyway, and draining
 //!   only spares clients an unknown outcome.
 //! - Scenarios whose names begin with `pause` or `two pauses` follow rule L9. All others follow rule L7, as real nodes
-//!   do next to older releases and for nodes that were unreachable for too long.
+//!   do for a member that is not expected back, such as one that was unreachable for too long.
 //! - Nodes retain records (rule C9) only in the scenarios whose names contain `return`.
 //!
 //! Not modelled: time (a lease may expire at any step), liveness other than the dead ends of rule L9, expiry, backends

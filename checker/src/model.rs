@@ -158,7 +158,7 @@ impl Model {
     }
 
     /// Returns whether members stay in the range after their lease has expired (rule L9).
-    pub fn keeps_members(&self) -> bool {
+    pub fn follows_l9(&self) -> bool {
         self.lease_end == LeaseEnd::TakesLead
     }
 

@@ -154,8 +154,8 @@ caught {
 }
 harmless {
     // This is harmless because it only gives up the benefit of rule L9, which keeps members whose lease has expired.
-    // Leaders of releases with and without that rule can therefore alternate in one cluster.
-    FormerRuleBesides: "L9", "pause, cut off", "A leader takes memberships at the end of a lease in between, as those of the last release do.";
+    // A leader may therefore give up on an absent member at any time.
+    FormerRuleBesides: "L9", "pause, cut off", "A leader takes memberships at the end of a lease in between, as it does if a node is not expected back.";
     // `ActsOnReplay` is harmless: the restarted node gets no lease for its outdated role, so it serves nothing, and its
     // acknowledgements belong to a membership that has ended.
     ActsOnReplay: "L7", "restart", "A restarted node takes a role from entries before its own start.";

@@ -65,7 +65,7 @@ async fn report_exclusions(base: &Base, tiering: &Tiering) {
     loop {
         base.pace.next(POLL_INTERVAL).await;
         let awaited_disks = tiering.exclusions();
-        if let Some(engine) = base.engine().filter(|_| base.control.state().keeps_members()) {
+        if let Some(engine) = base.engine() {
             let mut members = engine.exclusions(&mut silences);
             members.extend(awaited_disks);
             members.truncate(CHANGES_MAX);

@@ -16,7 +16,7 @@ use crate::base::Base;
 
 /// The interval at which a waiting node asks the leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The longest wait of a stopping node for votes to move. A leader of an earlier release does not move them.
+/// The longest wait of a stopping node for votes to move.
 const VOTES_MAX: Duration = Duration::from_secs(3);
 /// A new node that has its own replicas stops waiting for others after this long without a change of the ranges, so that the
 /// stalled fill of another node cannot keep it unready.
@@ -63,7 +63,7 @@ pub(crate) async fn wait_for_votes(base: &Base) {
 
 /// Returns whether nothing is left to wait for, after the ranges have not changed for `stalled`.
 async fn has_settled(base: &Base, stalled: Duration) -> bool {
-    // A leader of an earlier release moves a down voter's vote only after `rehome_after_s`.
+    // The vote of a down voter has moved after `rehome_after_s` at the latest, so this bounds the wait.
     if stalled >= STALL_MAX + Duration::from_secs(base.control.state().settings.rehome_after_s.into()) {
         return true;
     }

@@ -69,7 +69,7 @@ struct Health {
     node: Option<u64>,
     /// A router's time.
     timestamp: Option<String>,
-    /// A node's Unix time. Older releases have none.
+    /// A node's Unix time.
     time_ms: Option<u64>,
     /// The name of a node's machine, if it was given one.
     machine: Option<String>,

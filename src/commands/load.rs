@@ -5,7 +5,6 @@ use std::process::{Command, Stdio};
 
 use anyhow::Context;
 use reqwest::Method;
-use serde_json::value::RawValue;
 
 use super::{
     point::{is_dot_segment, print, show},
@@ -35,34 +34,32 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
         if response.is_found()? {
             return show(arguments, &response.fields(), client.output);
         }
-        match response.fields().get("token") {
-            // Another caller still holds the claim, so ask again.
-            Some(token) if token.get() == RawValue::NULL.get() => {}
-            // Routers of the previous release do not support claims and send no token.
-            token => break token.and_then(|token| serde_json::from_str::<String>(token.get()).ok()),
+        // Without a token, another caller still holds the claim, so ask again.
+        let token = serde_json::from_str::<Option<String>>(response.field("token")?.get());
+        if let Some(token) = token.context("the token in the router's response is not text")? {
+            break token;
         }
     };
     let prepared = printed_by(command).and_then(|text| {
         let value = value(&text, false)?;
-        Ok((loaded(arguments, &value, token.as_deref())?, value))
+        Ok((loaded(arguments, &value, &token)?, value))
     });
     let (body, value) = match prepared {
         Ok(prepared) => prepared,
         Err(failure) => {
-            release(arguments, token.as_deref(), client).await;
+            release(arguments, &token, client).await;
             return Err(failure);
         }
     };
     if let Err(failure) = client.call_with(Method::POST, &Path::new("/api/cache/set"), body).await {
         print_note(&format!("the value was not stored: {}", failure.text()));
-        release(arguments, token.as_deref(), client).await;
+        release(arguments, &token, client).await;
     }
     print(&value, client.output)
 }
 
 /// Releases the claim, so that the next caller need not wait for it to expire. Does nothing if it has already expired.
-async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
-    let Some(token) = token else { return };
+async fn release(arguments: &GetArgs, token: &str, client: &Client) {
     let backend = arguments.target.backend.as_deref();
     let path = Path::new("/api/cache/delete").segment(&arguments.key).query("backend", backend);
     let request = client.request(Method::DELETE, &path).header("If-Match", format!("\"{token}\""));

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use reqwest::{
-    Method, Response, StatusCode,
+    Method, StatusCode,
     header::{CONTENT_TYPE, ETAG, HeaderValue, IF_MATCH, IF_NONE_MATCH},
 };
 use ringhold_model::key::DEFAULT_NAMESPACE;
@@ -46,7 +46,7 @@ pub(super) async fn set(StoreArgs { item, content_type, .. }: &StoreArgs, client
     let response = client.with_stall_timeout(|| 0, client.send(request.body(value))).await?;
     let is_stored = response.status() == StatusCode::NO_CONTENT && response.headers().contains_key(ETAG);
     if !(is_stored && (has_request_id(response.headers()) || client.reaches_router().await?)) {
-        return Err(explain(response, client).await);
+        return Err(Unverified::read(response, client.timeout).await.failure());
     }
     let version = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok()).map(|tag| tag.trim_matches('"'));
     match client.output {
@@ -68,7 +68,7 @@ pub(super) async fn get(arguments: &GetArgs, client: &Client) -> Result<(), Fail
         (StatusCode::NOT_FOUND, true) => {
             return Err(Failure::NotFound(format!("{:?} is not in the cache", arguments.key)));
         }
-        _ => return Err(explain(response, client).await),
+        _ => return Err(Unverified::read(response, client.timeout).await.failure()),
     }
     let mut out = Escaping::new(io::stdout());
     while let Some(chunk) = client.next_chunk(&mut response).await? {
@@ -85,15 +85,4 @@ fn path(key: &str, backend: Option<&str>, client: &Client) -> Result<Path, Failu
     }
     let namespace = client.namespace().unwrap_or(DEFAULT_NAMESPACE);
     Ok(Path::new("/api/cache/raw").namespace(namespace).segment(key).query("backend", backend))
-}
-
-/// Explains a response that neither holds a value nor confirms a write.
-async fn explain(response: Response, client: &Client) -> Failure {
-    let response = Unverified::read(response, client.timeout).await;
-    if response.status == StatusCode::NOT_FOUND && response.is_from_router() {
-        return Failure::failed(
-            "--url has no route /api/cache/raw; --raw needs a ringhold router of release 0.5.0 or later",
-        );
-    }
-    response.failure()
 }

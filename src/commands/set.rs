@@ -62,7 +62,7 @@ pub(super) fn body(arguments: &SetArgs) -> Result<String, Failure> {
 }
 
 /// Builds the body that stores the value loaded by `get --or-run`, conditional on the claim's token.
-pub(super) fn loaded(arguments: &GetArgs, value: &RawValue, token: Option<&str>) -> Result<String, Failure> {
+pub(super) fn loaded(arguments: &GetArgs, value: &RawValue, token: &str) -> Result<String, Failure> {
     let body = Body {
         key: &arguments.key,
         value: value.to_owned(),
@@ -72,7 +72,7 @@ pub(super) fn loaded(arguments: &GetArgs, value: &RawValue, token: Option<&str>)
         strategy: None,
         metadata: None,
         if_absent: false,
-        if_version: token,
+        if_version: Some(token),
     };
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }

@@ -39,10 +39,7 @@ pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), 
         print_line(&format!("\nlast {minutes} minutes:\n{}", list(&[recent], &["hit_rate", "hits", "misses"])))?;
         print_line(&format!("\nmisses by cause, since the nodes started:\n{}", list(&[misses], &[])))?;
     }
-    // Routers of earlier releases do not report the capacity.
-    if let Ok(capacity) = response.object("capacity") {
-        print_line(&format!("\n{}", capacity_text(&capacity)))?;
-    }
+    print_line(&format!("\n{}", capacity_text(&response.object("capacity")?)))?;
     let nodes = response.list("nodes").unwrap_or_default();
     if !nodes.is_empty() {
         print_line(&format!("\nnodes:\n{}", list(&nodes, NODE_COLUMNS)))?;

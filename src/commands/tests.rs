@@ -245,7 +245,8 @@ fn the_configuration_is_patched_and_shown() {
 
 #[test]
 fn every_other_command_asks_its_endpoint() {
-    let list = r#"{"success": true, "found": true, "statistics": {}, "nodes": [], "namespaces": [], "keys": [], "config": {}, "entries": []}"#;
+    let list = r#"{"success": true, "found": true, "statistics": {}, "capacity": {}, "nodes": [], "namespaces": [],
+        "keys": [], "config": {}, "entries": []}"#;
     for (line, request) in [
         (&["stats"][..], "GET /api/cache/stats "),
         (&["analytics", "hot-keys", "--limit", "5"], "GET /api/cache/analytics/hot-keys?limit=5 "),

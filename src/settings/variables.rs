@@ -156,7 +156,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_METRICS_ENABLED", "cache-metrics-enabled", "true"], ALL, "Serve /metrics; false: 404", BOOLEAN),
     open(["CACHE_SCRIPTS_ENABLED", "cache-scripts-enabled", "true"], ROUTER_ROLES, "Run the Lua scripts of Redis clients; false: EVAL and SCRIPT are refused", BOOLEAN),
     open(["CACHE_SCRIPT_CPU_MS", "cache-script-cpu-ms", "1000"], ROUTER_ROLES, "CPU time of a Lua script; its commands extend it up to five times", "milliseconds, or a time such as 2s, from 10ms to 1m"),
-    open(["RINGHOLD_REDIS_VERSION", "redis-version", ""], ROUTER_ROLES, "Version of Redis that HELLO and INFO announce, by default 7.4.0 once all nodes are upgraded; it adds no commands", "a version such as 7.4.0"),
+    open(["RINGHOLD_REDIS_VERSION", "redis-version", ""], ROUTER_ROLES, "Version of Redis that HELLO and INFO announce, by default 7.4.0; it adds no commands", "a version such as 7.4.0"),
     open(["CACHE_CONSOLE_ENABLED", "cache-console-enabled", "true"], ROUTER_ROLES, "Serve the console; false: 404", BOOLEAN),
     open(["CACHE_ACCESS_LOG_ENABLED", "cache-access-log-enabled", "true"], ROUTER_ROLES, "Log every request", BOOLEAN),
     open(["CACHE_ACCESS_LOG_WHOLE_KEYS", "cache-access-log-whole-keys", "false"], ROUTER_ROLES, "Log whole keys; false: only up to their last colon, and a hash", BOOLEAN),

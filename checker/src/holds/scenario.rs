@@ -14,7 +14,7 @@ pub struct Scenario {
     pub(super) write: Option<Key>,
     /// The keys that one invalidation removes, whether they are held or not.
     pub(super) invalidation: &'static [Key],
-    /// Whether the invalidation raises a fence first. Routers of release 0.2.0 do not.
+    /// Whether the invalidation raises a fence first. Without one, the holds alone must keep removed data from returning.
     pub(super) has_fence: bool,
     /// The keys whose ranges one planned handover moves.
     pub(super) handover: &'static [Key],

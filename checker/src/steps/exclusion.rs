@@ -15,7 +15,7 @@ use crate::{
 pub(super) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     let range = state.log.last();
-    let Some(primary) = range.primary.filter(|_| model.keeps_members()) else { return };
+    let Some(primary) = range.primary.filter(|_| model.follows_l9()) else { return };
     if !state.leader.may_propose() || model.breaks(Mutation::ExcludesNobody) {
         return;
     }

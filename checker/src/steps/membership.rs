@@ -20,7 +20,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
                 Ok(())
             });
         }
-        let may_take_over = model.keeps_members() && may_take_over(state, node);
+        let may_take_over = model.follows_l9() && may_take_over(state, node);
         let may_lead = range.in_sync.has(node) && range.primary != Some(node);
         if may_lead && (state.left.handovers > 0 || may_take_over) {
             all.offer(Step::HandOver { to: node }, |state| {

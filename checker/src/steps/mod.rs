@@ -90,7 +90,7 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
 /// node serves a key although an in-sync member is running.
 fn rest_step(all: &mut Successors<'_>) {
     let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. } | Step::ResumeNode { .. }));
-    let is_judged = is_at_rest && all.model.keeps_members();
+    let is_judged = is_at_rest && all.model.follows_l9();
     if let Some(violation) = is_judged.then(|| observe::unserved(all.state, all.model)).flatten() {
         all.found.push((Step::Rest, Err(violation)));
     }

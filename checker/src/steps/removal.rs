@@ -13,7 +13,7 @@ use crate::{
 
 pub(super) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
-    let takes_memberships = !model.keeps_members()
+    let takes_memberships = !model.follows_l9()
         || model.breaks(Mutation::LeaseEndTakesMembership)
         || model.breaks(Mutation::FormerRuleBesides);
     for node in model.nodes().filter(|_| takes_memberships) {

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::Ordering::{Relaxed, Release, SeqCst},
 };
 
-use ringhold_model::{FeatureLevel, NodeId, cluster::ClusterState, key::range_of};
+use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
 
 use super::{
     eviction::Switcher,
@@ -107,7 +107,7 @@ impl Engine {
                 let (epoch, is_led) = (part.range.epoch(), part.range.is_primary());
                 let was_in_sync = part.range.is_in_sync();
                 let is_expected_back = is_absent || owners.contains(&me);
-                part.range.allow_retention(is_expected_back && state.level >= FeatureLevel::RETAINED_RECORDS);
+                part.range.allow_retention(is_expected_back);
                 part.range.set_record(&record, wanted, me, &mut outputs);
                 if part.range.has_retained() {
                     self.shared.ranges.has_retained.store(true, Relaxed);

@@ -42,14 +42,14 @@ pub enum SavedPart<'a> {
     Effect(#[serde(borrow)] EffectRef<'a>),
     /// The end of the range, without which its other parts are ignored.
     End(SavedRange),
-    /// The end of a range whose records are only retained (rule C9). Since feature level 5.
+    /// The end of a range whose records are only retained (rule C9).
     Retained {
         /// The range's id.
         range: RangeId,
         /// The range's number of resets, which must not have changed if the records are to be reused.
         resets: u32,
     },
-    /// A dictionary, which precedes the first record or effect that needs it. Since feature level 5.
+    /// A dictionary, which precedes the first record or effect that needs it.
     Dictionary(#[serde(borrow)] DictionaryRef<'a>),
 }
 

@@ -38,7 +38,7 @@ impl Latency {
 mod tests {
     use super::*;
 
-    /// Older releases report HdrHistogram's buckets, and a router merges those of all nodes.
+    /// A router merges the buckets of all nodes, so they must be the same in every release.
     #[test]
     fn the_buckets_are_those_of_an_hdr_histogram() {
         let (latency, mut hdr) =

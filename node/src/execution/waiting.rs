@@ -10,7 +10,6 @@ use std::{
 
 use ringhold_engine::{Commit, Engine, Execution, Outcome, Turn};
 use ringhold_model::{
-    FeatureLevel,
     wire::{Action, Fault, PointOp, PointRequest},
 };
 
@@ -67,7 +66,7 @@ impl HoldWaiters {
         engine: &Engine,
         request: &PointRequest<'_>,
         Uncommitted { mut outcomes, commits }: Uncommitted,
-        Terms { deadline, waits, level, .. }: Terms,
+        Terms { deadline, waits, .. }: Terms,
     ) -> Vec<Outcome> {
         let clock = &executor.base.clock;
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
@@ -95,13 +94,8 @@ impl HoldWaiters {
             let indexes: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
             let ops: Vec<PointOp<'_>> = indexes.iter().map(|at| request.ops[*at].clone()).collect();
             let now = clock.now();
-            // The time spent waiting is deducted from a new hold's duration. Routers of older releases are exempt,
-            // because they expect the full duration to start at the response.
-            let waited_ms = if level >= FeatureLevel::HOLDS_TIMED_FROM_ARRIVAL {
-                now.mono_ms.saturating_sub(arrived_ms)
-            } else {
-                0
-            };
+            // The time spent waiting is deducted from a new hold's duration.
+            let waited_ms = now.mono_ms.saturating_sub(arrived_ms);
             let executed = slices::execute(
                 executor,
                 engine,

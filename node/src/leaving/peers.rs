@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::join_all;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{ClusterState, NodeState},
     wire::{BarrierReply, BarrierRequest, Channel, LeasesReply, Method, NodeLease},
 };
@@ -129,8 +129,7 @@ impl<'a> Peers<'a> {
         })
     }
 
-    /// Calls the other members to find out which are running. Below feature level 7, a node's stop is known only once its
-    /// handover has begun.
+    /// Calls the other members to find out which are running.
     pub(super) async fn running(&mut self, own: Signal) -> Running {
         self.refresh().await;
         let (peers, state) = (&*self, self.base.control.state());
@@ -233,7 +232,7 @@ impl<'a> Peers<'a> {
 
     /// Returns the Unix time at which a node was told to stop, if it reports one.
     async fn stop_signal_ms(&self, state: &ClusterState, id: NodeId) -> Option<u64> {
-        let caller = self.caller(state, id).filter(|_| state.level >= FeatureLevel::STOP_SIGNALS)?;
+        let caller = self.caller(state, id)?;
         caller.call_typed(Method::StopSignal, &(), Deadline::after(CALL_TIMEOUT)).await.ok()?
     }
 

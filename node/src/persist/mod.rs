@@ -27,7 +27,7 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_engine::{Engine, Loader, Now, SavedPart, seal::Sealer};
 use ringhold_model::{
-    ClusterId, FeatureLevel, NodeId, RangeId,
+    ClusterId, NodeId, RangeId,
     cluster::{ClusterState, RangeRecord, SavedRanges},
     wire::decode,
 };
@@ -54,10 +54,9 @@ impl Persistence {
         Self { base, sealer, persists, stop_timeout, loaded: Mutex::default() }
     }
 
-    /// Returns whether the node will save its ranges when it stops. Nodes of older releases cannot read the Raft entry
-    /// that resumes them.
+    /// Returns whether the node will save its ranges when it stops.
     pub(crate) fn is_enabled(&self) -> bool {
-        self.persists && self.base.control.state().level >= FeatureLevel::WARM_RESTARTS
+        self.persists
     }
 
     /// Returns whether the node has joined its cluster and has no in-sync replica, so that a failed save loses nothing.
@@ -138,7 +137,7 @@ impl Loaded {
         engine.set_incarnation(state.nodes.get(&me)?.incarnation?);
         // A reset range rebuilds its index from the rows on disk, which a wipe of its saved stubs would delete.
         let is_reset = before.ranges.iter().zip(&state.ranges).any(|(old, new)| old.resets != new.resets);
-        let may_retain = state.level >= FeatureLevel::RETAINED_RECORDS && (saved.count() == 0 || !is_reset);
+        let may_retain = saved.count() == 0 || !is_reset;
         (kept > 0 || may_retain).then_some(engine)
     }
 }

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::FutureExt as _;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{ClusterState, NodeState},
     wire::{Channel, Method, NotedRead, ReadNote, encode_onto},
 };
@@ -57,7 +57,7 @@ impl ReadNotes {
         });
         let peers = state.nodes.values().filter(|node| node.state != NodeState::Gone).count().saturating_sub(1);
         for (to, Batch { notes, .. }) in self.unsent.extract_if(.., |_, batch| batch.tick(peers)) {
-            let Some(peer) = state.nodes.get(&to).filter(|_| state.level >= FeatureLevel::READ_NOTES) else { continue };
+            let Some(peer) = state.nodes.get(&to) else { continue };
             let caller = callers.to(&peer.addresses.rpc, Channel::Data, Some(to));
             let call =
                 caller.start(Method::ReadNotes, (Deadline::after(TIMEOUT), None), |out| encode_onto(&notes, out));

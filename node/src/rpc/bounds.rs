@@ -63,10 +63,10 @@ impl Bounds {
     }
 }
 
-/// Runs a walk as one step if its router continues walks, and otherwise as a whole.
-pub(super) fn within_limits<T>(is_step: bool, stop: Stop<'_>, walk: impl FnOnce(WalkLimits<'_>) -> T) -> T {
+/// Runs a walk as one step. The router continues it in the ranges that it has not finished.
+pub(super) fn as_step<T>(stop: Stop<'_>, walk: impl FnOnce(WalkLimits<'_>) -> T) -> T {
     let end = Deadline::after(STEP_MAX);
-    if is_step { walk(WalkLimits::step(stop, &|| end.has_passed())) } else { walk(WalkLimits::whole(stop)) }
+    walk(WalkLimits::step(stop, &|| end.has_passed()))
 }
 
 /// Runs a walk on the worker if it is the namespace's turn, and asks it to stop unless it is short. Handing a short walk to

@@ -13,7 +13,6 @@ use crate::node::Node;
 /// Handles `Method::Changes`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, request, deadline) = (node.clone(), read::<ChangesRequest>(&call.body), call.deadline);
-    let level = call.hello.level;
     Handled::later(async move {
         let request = request?;
         let engine = node.base.caught_up(request.stamp, deadline).await?;
@@ -24,13 +23,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         let reading = async {
             match request.start {
                 ChangesStart::End => write(&Some(end(engine, &request, deadline).await?)),
-                ChangesStart::From(cursor) => {
-                    let mut page = next_page(&node, engine, &request, cursor).await?;
-                    for (_, event) in page.iter_mut().flat_map(|page| &mut page.entries) {
-                        event.names = event.names.for_level(level);
-                    }
-                    write(&page)
-                }
+                ChangesStart::From(cursor) => write(&next_page(&node, engine, &request, cursor).await?),
             }
         };
         share.measure(reading).await

@@ -97,7 +97,6 @@ impl DataService {
             | Method::SharedRemove
             | Method::Purge
             | Method::Survey
-            | Method::FirstStats
             | Method::Stats
             | Method::Analytics
             | Method::History

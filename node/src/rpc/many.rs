@@ -1,17 +1,17 @@
 //! Serves multi-key calls. They walk the records on blocking threads in bounded steps, and respond once the writes that
 //! they depend on are committed.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use ringhold_engine::{Commit, Engine, Removal, Stop, WalkLimits};
 use ringhold_model::{
-    FeatureLevel, NamespaceId, RangeId,
+    NamespaceId, RangeId,
     config::Backend,
     pattern::Lookup,
     wire::{
-        AnalyticsReply, Attribution, Fault, FirstKeysRequest, FirstSpaceStats, LargestKeysRequest, Method, Operation,
-        RemoveRequest, ScanEntry, ScanReply, ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest,
+        AnalyticsReply, Attribution, Fault, FirstKeysRequest, LargestKeysRequest, Method, Operation,
+        RemoveRequest, ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest,
         SurveyRequest, TaggedKeysRequest, decode, decode_next,
     },
 };
@@ -20,8 +20,8 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::{
-    bounds::{Bounds, on_worker, within_limits},
-    diagnosis, field_ttls,
+    bounds::{Bounds, on_worker, as_step},
+    diagnosis,
     walk_result::{WalkResult, write},
 };
 use crate::{
@@ -43,21 +43,16 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Handles all multi-key and statistics calls.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, method, body, deadline) = (node.clone(), call.method, call.body, call.deadline);
-    let (start, level) = (Instant::now(), call.hello.level);
+    let start = Instant::now();
     Handled::later(async move {
         let Some(Subject { view, key, operation, lookup, may_be_short }) = subject(method, &body)? else {
             return blocking(&node.executor.clone(), move || serve_stats(&node, method, &body, deadline)).await;
         };
         let (namespace, backend) = key;
-        let is_step = level >= FeatureLevel::WALK_STEPS;
         let mut outcome =
-            run(&node, Request { method, body, namespace, backend, lookup, may_be_short, is_step }, view, deadline)
+            run(&node, Request { method, body, namespace, backend, lookup, may_be_short }, view, deadline)
                 .await;
-        if method == Method::Scan && level < FeatureLevel::FIELD_TTLS {
-            outcome = outcome.and_then(field_ttls::page_without_deadlines).and_then(|page| for_level(&page, level));
-        }
         if let (Method::Remove | Method::SharedRemove, Ok(response)) = (method, &mut outcome)
-            && level >= FeatureLevel::WARM_UP_NOTICES
             && let Some(age_ms) = node.executor.warm_up_reads.age_ms(namespace)
         {
             response.extend(write(&age_ms)?);
@@ -65,28 +60,12 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         if let Some(engine) = node.engine() {
             node.diagnostics.times.note_call(
                 engine,
-                Job { start, key, operation, level, is_older_fetch: false, omits_large_values: false },
+                Job { start, key, operation, omits_large_values: false },
                 outcome.as_ref().err(),
             );
         }
         outcome
     })
-}
-
-/// Re-encodes a scan page for a router of an older release. Values whose type that router does not know are converted
-/// to JSON, and an unknown strategy is replaced.
-fn for_level(encoded: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
-    let (mut page, export_data) = decode_next::<ScanReply<'_>>(encoded).map_err(|_| Fault::Malformed)?;
-    let is_unknown = |entry: &ScanEntry<'_>| level < entry.item.data_type.level();
-    let values: Vec<Cow<'_, [u8]>> =
-        page.entries.iter().filter(|entry| is_unknown(entry)).map(|entry| entry.item.json()).collect();
-    for (entry, value) in page.entries.iter_mut().filter(|entry| is_unknown(entry)).zip(&values) {
-        (entry.item.value, entry.item.data_type) = (value, entry.item.data_type.data_type().into());
-    }
-    page.entries.iter_mut().for_each(|entry| entry.item.strategy = entry.item.strategy.for_level(level));
-    let mut encoded = write(&page)?;
-    encoded.extend_from_slice(export_data);
-    Ok(encoded)
 }
 
 /// An encoded multi-key request, with the space that it addresses.
@@ -97,8 +76,6 @@ struct Request {
     backend: Backend,
     lookup: Lookup,
     may_be_short: bool,
-    /// Whether the router continues a walk that ends before it has covered all its ranges.
-    is_step: bool,
 }
 
 /// Serves a multi-key request once the node has caught up with `view`. In a large space, it also waits for a turn (a
@@ -152,10 +129,10 @@ async fn respond(
     turn: Option<ThreadPermit>,
     deadline: Deadline,
 ) -> Result<Vec<u8>, Fault> {
-    let Request { method, namespace, is_step, .. } = request;
+    let Request { method, namespace, .. } = request;
     let (body, bounds) = (request.body.clone(), Bounds::of(method, deadline));
     let walked = run_walk(node, namespace, bounds, move |base, stop| {
-        within_limits(is_step, stop, |limits| walk(base, method, &body, stop, limits))
+        as_step(stop, |limits| walk(base, method, &body, stop, limits))
     })
     .await?;
     drop(turn);
@@ -216,16 +193,16 @@ async fn resume_removal(
     bounds: Bounds,
     deadline: Deadline,
 ) -> Result<(), Fault> {
-    let &Request { ref body, namespace, backend, lookup, is_step, .. } = request;
+    let &Request { ref body, namespace, backend, lookup, .. } = request;
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
-        if is_step && removal.removed > 0 {
+        if removal.removed > 0 {
             break;
         }
         removals::settled_in(&node.tiering, namespace, backend, deadline).await?;
         let Ok(turn) = node.executor.walks.take(Method::Remove, lookup, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
         let mut more = run_walk(node, namespace, bounds, move |base, stop| {
-            within_limits(is_step, stop, |limits| remove_from(base, &body, &ranges, limits))
+            as_step(stop, |limits| remove_from(base, &body, &ranges, limits))
         })
         .await?;
         drop(turn);
@@ -249,12 +226,12 @@ fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], limits: WalkLimits
     engine.remove_within(client.as_ref(), &request, base.clock.now(), limits)
 }
 
-/// Decodes a removal by tag or pattern, and the attribution that follows it from feature level 4 on.
+/// Decodes a removal by tag or pattern, and the attribution that may follow it.
 fn read_removal(body: &Bytes) -> Result<(RemoveRequest<'_>, Option<Attribution<'_>>), Fault> {
     read_with_trailer(body)
 }
 
-/// Decodes a scan, and the tag that may follow it from feature level 5 on.
+/// Decodes a scan, and the tag that may follow it.
 pub(super) fn read_scan(body: &Bytes) -> Result<(ScanRequest<'_>, Option<&str>), Fault> {
     read_with_trailer(body)
 }
@@ -325,11 +302,10 @@ fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) ->
     }
     let view = node.engine().ok_or(Fault::NotFormed)?.applied_index();
     match method {
-        Method::Stats | Method::FirstStats => {
+        Method::Stats => {
             let request: StatsRequest = read(body)?;
             let stats = node.stats(request.namespace).ok_or(Fault::NotFormed)?;
-            let reply: StatsReply = StatsReply { view, stats };
-            if method == Method::Stats { write(&reply) } else { write(&reply.into_form::<FirstSpaceStats>()) }
+            write(&StatsReply { view, stats })
         }
         Method::Analytics => {
             let usage = node.usage(&read(body)?).ok_or(Fault::NotFormed)?;

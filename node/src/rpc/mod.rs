@@ -19,7 +19,6 @@ mod connections;
 mod diagnosis;
 mod dispatch;
 mod fence;
-mod field_ttls;
 mod key_wait;
 mod many;
 mod other_backends;

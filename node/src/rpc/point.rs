@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::{Buf, Bytes};
 use ringhold_engine::{Commit, Engine, Execution, Outcome};
 use ringhold_model::{
-    FeatureLevel,
     config::Backend,
     key::OWN_NAMESPACE,
     wire::{Action, Fault, Method, PointOp, PointOptions, PointRequest, Step, decode},
@@ -27,11 +26,11 @@ use crate::{
 
 /// Handles `Method::Point`, `Method::PointWith` and `Method::PointWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
-    let Call { method, mut body, reply, deadline, hello, .. } = call;
+    let Call { method, mut body, reply, deadline, .. } = call;
     let start = Instant::now();
     let options = if method == Method::PointWith { body.try_get_u8().unwrap_or_default() } else { 0 };
-    let waits = method == Method::PointWait || hello.level < FeatureLevel::HOLDS;
-    let terms = Terms { deadline, level: hello.level, waits, options: PointOptions::from_byte(options) };
+    let waits = method == Method::PointWait;
+    let terms = Terms { deadline, waits, options: PointOptions::from_byte(options) };
     let Ok((request, attribution)) = PointRequest::read_next(&body) else { return Handled::Failed(Fault::Malformed) };
     if node.replication.full_links.has_any()
         && terms.options.yields_to_full_links

@@ -1,11 +1,10 @@
 //! Encodes the outcomes of a single-key call into its response.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ringhold_engine::{Block, Engine, Item, Outcome};
 use ringhold_model::{
-    FeatureLevel,
     wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN},
 };
 use ringhold_rpc::{FRAME_BYTES_MAX, ReplyBuffer};
@@ -71,10 +70,6 @@ pub(super) fn put(
     reply: &mut ReplyBuffer,
 ) -> Result<(), Fault> {
     open(engine, job, outcomes);
-    // No fault or strategy in an outcome is newer than `auto`.
-    if job.level < FeatureLevel::AUTO_STRATEGY {
-        downgrade(outcomes, job.level);
-    }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
     reply.write(&head).map_err(|_| Fault::Malformed)?;
     for (outcome, result) in outcomes.iter().zip(bounded(outcomes)) {
@@ -109,29 +104,7 @@ fn put_shared(item: &Item, hit: &ItemRef<'_>, reply: &mut ReplyBuffer) {
     hit.write_after_value(reply.end());
 }
 
-/// Replaces faults and strategies with equivalents that a router at feature level `level` can decode.
-fn downgrade(outcomes: &mut [Outcome], level: FeatureLevel) {
-    for outcome in outcomes {
-        match outcome {
-            Outcome::Failed(fault) => {
-                if let Cow::Owned(known) = fault.for_level(level) {
-                    *fault = known;
-                }
-            }
-            Outcome::Hit(Item { strategy, .. }) | Outcome::Stored { strategy, .. } => {
-                *strategy = strategy.for_level(level)
-            }
-            Outcome::Swapped { strategy, previous, .. } => {
-                *strategy = strategy.for_level(level);
-                previous.iter_mut().for_each(|item| item.strategy = item.strategy.for_level(level));
-            }
-            _ => {}
-        }
-    }
-}
-
-/// Decompresses and decrypts the values in `outcomes`, and fails those that no longer fit into the response. Values
-/// whose type an older router does not know are converted to JSON.
+/// Decompresses and decrypts the values in `outcomes`, and fails those that no longer fit into the response.
 fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
     let mut room = Room::new(outcomes.len(), 0);
     for outcome in outcomes {
@@ -142,26 +115,10 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             Outcome::Swapped { previous: Some(item), .. } => (&mut **item, Some(Fault::Unknown)),
             _ => continue,
         };
-        // A stored structure keeps its members separately. So if a read returns a structure as plain bytes, it is the
-        // result of a `Pick` (a read of selected members).
-        let is_picked = otherwise.is_none() && item.data_type().is_structure() && !item.block.is_apart();
-        if item.block.is_apart() {
-            let opened = room.take(item.info().size as usize).and_then(|()| {
-                match job.level < FeatureLevel::FIELD_TTLS && item.block.has_field_ttls() {
-                    true => super::field_ttls::open(engine, job, item),
-                    false => engine.open(job.key, item),
-                }
-            });
-            if let Err(fault) = opened {
-                *outcome = Outcome::Failed(otherwise.unwrap_or(fault));
-                continue;
-            }
-        }
-        if job.level < item.data_type().level() {
-            // A router that does not know this value type gets JSON. The result of a `Pick` (a read of selected
-            // members) only has its type changed. Routers below feature level 2 never send a `Pick`, so their values
-            // are always converted.
-            if is_picked && job.level >= FeatureLevel::PICKS { item.make_kind_json() } else { item.make_json() }
+        if item.block.is_apart()
+            && let Err(fault) = room.take(item.info().size as usize).and_then(|()| engine.open(job.key, item))
+        {
+            *outcome = Outcome::Failed(otherwise.unwrap_or(fault));
         }
     }
 }

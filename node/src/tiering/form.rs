@@ -24,7 +24,7 @@ use ringhold_engine::{
     seal::{AssociatedData, Sealer, Unsealable, Wants, key_fingerprint},
 };
 use ringhold_model::{
-    FeatureLevel, Generation, NamespaceId,
+    Generation, NamespaceId,
     cluster::{ClusterState, Namespace},
     config::{Backend, UnknownWord},
 };
@@ -70,8 +70,6 @@ struct Sealings {
     /// The settings for rows whose namespace is unknown. Compression and encryption are each on if any config enables
     /// them.
     fallback: Wants,
-    /// Whether the feature level allows rows that name their generation.
-    are_dated: bool,
 }
 
 impl RowCodec {
@@ -102,7 +100,6 @@ impl RowCodec {
         self.sealings.store(Arc::new(Sealings {
             by_space,
             fallback,
-            are_dated: state.level >= FeatureLevel::CHECKED_ROWS,
         }));
     }
 
@@ -148,7 +145,7 @@ impl RowCodec {
         let Cow::Owned(sealed) = sealed else { return Ok(body) };
         let home = || serde_json::from_slice::<Envelope<'_>>(&row.body).ok()?.home;
         // Only the rows on a node's own disk name a membership.
-        Ok(match (wants.encryption && sealings.are_dated).then(home).flatten().filter(|home| home.since.0 != 0) {
+        Ok(match wants.encryption.then(home).flatten().filter(|home| home.since.0 != 0) {
             Some(home) => {
                 let date = [home.namespace.0, home.generation.0].map(u64::to_be_bytes);
                 [DATED_HEAD, stamp.as_bytes(), date.as_flattened(), &sealed].concat().into()
@@ -227,7 +224,7 @@ mod tests {
     fn codec(format: Format, wants: Wants) -> RowCodec {
         let keys = Keys::parse(&"07".repeat(32)).unwrap();
         let codec = RowCodec::new(format, Arc::new(Sealer::new(&Settings { keys, threshold: 10 }).unwrap()));
-        codec.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), fallback: wants, are_dated: true }));
+        codec.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), fallback: wants }));
         codec
     }
 

@@ -92,7 +92,8 @@ impl Store {
         let (state, stats, changes, ledger, removals) = Default::default();
         let (last_ledger, write_health, setbacks, listing, reading, removed) = Default::default();
         let disk = Arc::<DiskState>::default();
-        let driver = if driver.is_shared() { driver } else { Box::new(Disk { driver, state: disk.clone() }) };
+        let adds_checksums = backend != Backend::File;
+        let driver = if driver.is_shared() { driver } else { Box::new(Disk { driver, state: disk.clone(), adds_checksums }) };
         Self {
             backend,
             driver,

@@ -17,7 +17,7 @@ use ringhold_backends::{
 };
 use ringhold_engine::Rows;
 use ringhold_model::{
-    Epoch, FeatureLevel, NamespaceId, NodeId, RouterId, Version,
+    Epoch, NamespaceId, NodeId, RouterId, Version,
     cluster::{ClusterState, RangeRecord},
     config::Backend,
     wire::{BackendState, Fault},
@@ -230,9 +230,6 @@ impl Stores {
     /// If this node takes over a range, the former primary may still have puts in flight. If a range was reset, its
     /// write-through and write-behind items may be missing from the index.
     pub(crate) fn apply_state(&self, state: &ClusterState, me: NodeId, applied_index: u64) {
-        for store in self.disks().filter(|store| store.backend() != Backend::File) {
-            store.disk.writes_checksums.store(state.level >= FeatureLevel::CHECKED_ROWS, Relaxed);
-        }
         let had_others = |record: &RangeRecord| {
             record.resets > 0 || record.in_sync.iter().any(|member| member.membership.0 < record.epoch.0)
         };

@@ -52,8 +52,6 @@ pub(super) struct Demand {
     pub(super) lasting: u64,
     /// The size of the largest live value that is not a structure.
     pub(super) largest_value: u64,
-    /// Whether any hash has TTLs on its fields.
-    pub(super) has_field_ttls: bool,
 }
 
 /// The fields of an exported item that the capacity check needs.
@@ -67,7 +65,6 @@ struct Item<'a> {
     size: u64,
     structure: Option<IgnoredAny>,
     stale_ttl: Option<IgnoredAny>,
-    field_ttls_ms: Option<IgnoredAny>,
 }
 
 /// Reads and verifies the whole backup, and returns its cluster state and the size of each space.
@@ -117,7 +114,6 @@ impl Demand {
             None => Duration::MAX,
         };
         self.items += 1;
-        self.has_field_ttls |= item.field_ttls_ms.is_some();
         self.lasting += u64::from(left > LASTING);
         if left.is_positive() {
             if item.structure.is_none() {

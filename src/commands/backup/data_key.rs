@@ -3,7 +3,7 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
-use ringhold_model::{FeatureLevel, cluster::ClusterState, key::DEFAULT_NAMESPACE, wire::DATA_KEY_BYTES};
+use ringhold_model::{cluster::ClusterState, key::DEFAULT_NAMESPACE, wire::DATA_KEY_BYTES};
 use serde_json::json;
 
 use super::{
@@ -21,10 +21,7 @@ pub(super) fn is_needed(state: &ClusterState) -> bool {
 }
 
 /// Generates a random data key, and asks the cluster to wrap it.
-pub(super) async fn create(api: &Retrying, state: &ClusterState) -> Result<(DataKey, WrappedKey), Failure> {
-    if state.level < FeatureLevel::BACKUPS {
-        return Err(Failure::failed("encryption is on, and backups can be encrypted only once all nodes are upgraded"));
-    }
+pub(super) async fn create(api: &Retrying) -> Result<(DataKey, WrappedKey), Failure> {
     let key: [u8; DATA_KEY_BYTES] = rand::random();
     let (path, body) = (Path::new("/api/cluster/backup/wrap-key"), json!({"data_key": STANDARD.encode(key)}));
     let response = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await?;

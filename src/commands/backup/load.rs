@@ -13,7 +13,7 @@ use super::{
 use crate::{
     cli::{Conflict, word},
     client::{ApiResponse, AttemptError, NDJSON, Path, Retrying, reason},
-    commands::{field_ttls, progress},
+    commands::progress,
     failure::Failure,
     fields::Fields,
 };
@@ -43,11 +43,6 @@ pub(super) async fn load(
     contents: &Contents,
     conflict: Conflict,
 ) -> Result<Counts, Failure> {
-    if let Some((space, _)) = contents.spaces.iter().find(|(_, demand)| demand.has_field_ttls)
-        && !field_ttls::are_imported(api, &space.namespace).await?
-    {
-        return Err(Failure::failed(field_ttls::NOT_IMPORTED).about(space));
-    }
     let (mut counts, mut dictionaries) = (Counts::default(), Dictionaries::of(&contents.state));
     let bar = progress::items("restore", contents.spaces.values().map(|demand| demand.items).sum());
     reader.state()?;

@@ -70,7 +70,7 @@ struct Exported {
 pub(crate) async fn save(api: &Retrying, path: &FilePath, backends: &[Backend]) -> Result<Saved, Failure> {
     let state = source::state(api).await?;
     let is_encrypted = data_key::is_needed(&state);
-    let (key, encryption) = if is_encrypted { Some(data_key::create(api, &state).await?) } else { None }.unzip();
+    let (key, encryption) = if is_encrypted { Some(data_key::create(api).await?) } else { None }.unzip();
     let created_at = OffsetDateTime::now_utc().truncate_to_second().format(&Rfc3339).map_err(anyhow::Error::new)?;
     let header = Header { created_at, release: VERSION.to_owned(), encryption };
     let mut writer = Writer::create(path, &header, key, &state.to_saved().map_err(anyhow::Error::new)?)?;

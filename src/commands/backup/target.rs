@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use reqwest::Method;
-use ringhold_model::{FeatureLevel, cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
+use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
 use serde_json::json;
 
 use super::{
@@ -48,9 +48,9 @@ pub(super) async fn inspect(
     importance: impl Fn(Backend) -> Importance,
 ) -> Result<Target, Failure> {
     let state = formed_state(api).await?;
-    if state.level < FeatureLevel::CONFIG_FIELDS || (state.has_covering_fields() && !takes_covering_fields(api).await?)
+    if state.has_covering_fields() && !takes_covering_fields(api).await?
     {
-        return Err(Failure::failed("a backup can be restored only once all nodes and this router are upgraded"));
+        return Err(Failure::failed("a backup can be restored only once this router is upgraded"));
     }
     // Count the items in memory first, which waits until all ranges are served. Otherwise a backend would appear to be
     // down while the cluster is still starting.

@@ -11,7 +11,7 @@ use ringhold_model::{
 use serde_json::json;
 
 use super::source::Refusal;
-use crate::{commands::field_ttls, units};
+use crate::units;
 
 /// The longest TTL that a node keeps: 34 years. The Redis port caps longer ones too.
 const TTL_MAX: Duration = Duration::from_millis((1 << 40) - 1);
@@ -23,8 +23,6 @@ pub(super) enum Problem {
     Gone,
     Database(u32),
     Type(String),
-    /// The hash has TTLs on its fields, and the router is too old to import them.
-    FieldTtls,
     /// The list changed between its pages in every attempt to read it.
     ListChanged,
     KeyTooLong,
@@ -46,7 +44,6 @@ impl Problem {
                 "Ringhold has no database {number}; copy it on its own, with /{number} at the end of the URL and --namespace NAME"
             ),
             Self::Type(name) => format!("Ringhold does not have the type {name}"),
-            Self::FieldTtls => field_ttls::NOT_IMPORTED.into(),
             Self::ListChanged => "the list kept changing while it was read; stop its writers and run again".into(),
             Self::KeyTooLong => format!("the key is longer than {KEY_BYTES_LIMIT} bytes"),
             Self::ValueTooLarge(max) => {

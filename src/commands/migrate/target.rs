@@ -16,7 +16,6 @@ use super::{
 use crate::{
     cli::{MigrateArgs, word},
     client::{ApiResponse, AttemptError, Client, NDJSON, Path, Retrying, reason},
-    commands::field_ttls,
     failure::Failure,
     fields::Fields,
 };
@@ -104,15 +103,9 @@ impl<'a> Target<'a> {
     }
 
     /// Stores or previews a batch. Fails if the cache is full, unless eviction is allowed.
-    pub(super) async fn take(&self, mut batch: Batch, report: &mut Report) -> Result<(), Failure> {
+    pub(super) async fn take(&self, batch: Batch, report: &mut Report) -> Result<(), Failure> {
         batch.problems.iter().for_each(|(key, problem)| report.add_problem(batch.database, key, problem));
         let Some(namespace) = self.namespaces.get(&batch.database) else { return Ok(()) };
-        let has_field_ttls = |item: &mut Item| !item.field_expiries.is_empty();
-        if batch.items.iter_mut().any(has_field_ttls) && !field_ttls::are_imported(&self.api, namespace).await? {
-            for item in batch.items.extract_if(.., has_field_ttls) {
-                report.add_problem(batch.database, &item.key, &Problem::FieldTtls);
-            }
-        }
         let (mut retries, mut stored_earlier) = (self.api.retries(), 0);
         let (outcome, expired) = loop {
             let (now, mut lines) = (Instant::now(), Vec::with_capacity(batch.items.iter().map(Item::bytes).sum()));

@@ -1,14 +1,11 @@
 //! Validates writes against the protocol's limits and evaluates their conditions. Routers check the same limits first,
 //! with better error messages.
 
-use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
 use ringhold_model::{
-    FeatureLevel, Version,
+    Version,
     config::{Backend, Strategy},
-    key::{BASELINE_TAGS_MAX, KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX, TAGS_TOTAL_BYTES_MAX},
-    members::{Member, members, split_deadlines},
-    metadata::known_tags,
-    value::Kind,
+    key::{KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX, TAGS_TOTAL_BYTES_MAX},
+    members::{Member, members},
     wire::{Action, CONDITIONS_MAX, Condition, Conflict, Edit, Fault, NewRecord, PointOp},
 };
 
@@ -16,7 +13,6 @@ use super::context::RequestContext;
 use crate::{records::Slot, table::SpaceInfo};
 
 const STRUCTURES: &str = "hashes, lists, sets and sorted sets";
-const NOT_UPGRADED: &str = "values that are no JSON can be stored when all nodes are upgraded";
 
 /// Validates a write that stores a whole record or edits a structure.
 pub(crate) fn check_write(context: &RequestContext<'_>, op: &PointOp<'_>, record: &NewRecord<'_>) -> Result<(), Fault> {
@@ -29,15 +25,12 @@ pub(crate) fn check_write(context: &RequestContext<'_>, op: &PointOp<'_>, record
 /// Checks a record that is to be stored whole.
 #[inline]
 pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: &NewRecord<'_>) -> Result<(), Fault> {
-    check_record(key, record, context.level)?;
+    check_record(key, record)?;
     if record.ttl.stale_ms() > 0 {
         check_memory_only(context.info, record.strategy, "stale items")?;
     }
     if record.data_type.is_structure() {
         check_memory_only(context.info, record.strategy, STRUCTURES)?;
-        if context.level < FeatureLevel::FIELD_TTLS && !split_deadlines(record.data_type, record.value).1.is_empty() {
-            return Err(Fault::Unsupported(FIELD_TTLS_NOT_UPGRADED.into()));
-        }
         return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
     }
     let allowance = context.info.allowance.as_ref().filter(|_| !context.ignores_quota);
@@ -46,7 +39,6 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
 
 /// Validates a change to a structure's members.
 pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_>) -> Result<(), Fault> {
-    check_kind(edit.kind, context.level)?;
     check_memory_only(context.info, None, STRUCTURES)?;
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
         && edit.kind.is_structure()
@@ -56,16 +48,6 @@ pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_
     }
     edit.put.iter().try_for_each(|member| check_member(context.info, member))?;
     check_conditions(&edit.when)
-}
-
-/// Refuses a kind of value that some replica might not be able to decode.
-#[inline]
-fn check_kind(kind: Kind, level: FeatureLevel) -> Result<(), Fault> {
-    match kind {
-        _ if kind.level() <= level => Ok(()),
-        Kind::Sequence => Err(Fault::Unsupported("lists work when all nodes are upgraded".into())),
-        _ => Err(Fault::Unsupported(NOT_UPGRADED.into())),
-    }
 }
 
 /// Rejects a memory-only feature, named by `what`, in a space whose items go to a backend. A backend's rows cannot be
@@ -91,42 +73,15 @@ fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
     info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(size))
 }
 
-/// Checks a record's sizes, and that it uses no feature above the cluster's feature `level`.
-fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
-    // Reject a per-item write strategy that replicas on an older release could not decode. The strategies of feature
-    // level 1 pass here, because the tiering code checks them.
-    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::WRITE_STRATEGIES)) {
-        return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
-    }
-    check_kind(record.data_type, level)?;
-    if record.ttl.stale_ms() > 0 && level < FeatureLevel::STALE_ITEMS {
-        return Err(Fault::Unsupported("stale items are kept when all nodes are upgraded".into()));
-    }
-    if record.tags.len() >= BASELINE_TAGS_MAX {
-        check_many_tags(record, level)?;
-    }
+/// Checks a record's sizes.
+fn check_record(key: &str, record: &NewRecord<'_>) -> Result<(), Fault> {
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
         && (record.data_type.is_json() || record.size() > 0)
         && record.metadata.is_none_or(|metadata| metadata.len() <= METADATA_BYTES_MAX)
-        && record.tags.iter().all(|tag| (1..=TAG_BYTES_MAX).contains(&tag.len()));
+        && record.tags.len() <= TAGS_MAX
+        && record.tags.iter().all(|tag| (1..=TAG_BYTES_MAX).contains(&tag.len()))
+        && record.tags.iter().map(|tag| tag.len()).sum::<usize>() <= TAGS_TOTAL_BYTES_MAX;
     if fits { check_conditions(&record.when) } else { Err(Fault::Malformed) }
-}
-
-/// Checks the limits that only a long list of tags can exceed.
-#[cold]
-fn check_many_tags(record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
-    let count = record.tags.len();
-    if count > TAGS_MAX || record.tags.iter().map(|tag| tag.len()).sum::<usize>() > TAGS_TOTAL_BYTES_MAX {
-        return Err(Fault::Malformed);
-    }
-    let outdated = if count > BASELINE_TAGS_MAX {
-        (level < FeatureLevel::MANY_TAGS).then_some("nodes")
-    } else {
-        // An older router that copies an item passes on only its first tags. Invalidations would miss the others.
-        (known_tags(record.metadata).len() > count).then_some("routers")
-    };
-    let refusal = |role| format!("an item can have more than {BASELINE_TAGS_MAX} tags when all {role} are upgraded");
-    outdated.map_or(Ok(()), |role| Err(Fault::Unsupported(refusal(role))))
 }
 
 /// Checks that a write has at most `CONDITIONS_MAX` conditions.

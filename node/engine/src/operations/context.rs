@@ -3,7 +3,7 @@
 use std::{cell::Cell, sync::Arc, time::Duration};
 
 use ringhold_model::{
-    FeatureLevel, OpId, RouterId, Version,
+    OpId, RouterId, Version,
     events::EventNames,
     fail_point::FailPoint,
     wire::{Action, PointOp, PointRequest},
@@ -35,8 +35,6 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) any_replica: bool,
     /// The minimum number of in-sync replicas that a write needs.
     pub(crate) replicas_min: u8,
-    /// The feature level that all nodes support.
-    pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
     pub(crate) turn: Option<Turn>,
     /// The time that this request has spent waiting for held keys, in milliseconds. It is deducted from the lifetime of
@@ -94,7 +92,6 @@ impl<'a> RequestContext<'a> {
             retry: request.retry,
             any_replica: request.any_copy,
             replicas_min: view.min_in_sync,
-            level: view.level,
             turn: None,
             waited_ms: 0,
             script_time: Cell::default(),

@@ -95,9 +95,6 @@ impl OneKey<'_> {
         if spec.keys.of(args).any(|key| **key != *own) || (spec.is_write() && op.action.is_read()) {
             return Err(Fault::RunInRouter);
         }
-        if let Some(reason) = spec.refusal(self.stage.context.level) {
-            return Err(Fault::Unsupported(reason.into()));
-        }
         if self.lookups_left > 0 && spec.is_lookup(args) {
             self.lookups_left -= 1;
             let is_hit = self.stage.staged.record.is_some();

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ringhold_model::{
-    FeatureLevel, OpId, Version,
+    OpId, Version,
     config::Backend,
     wire::{Condition, Fault, PointOp, Program},
 };
@@ -82,9 +82,6 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         check_conditions(when)?;
-        if context.level < FeatureLevel::PROGRAMS {
-            return Err(Fault::NotInMemory);
-        }
         let reply_bytes = context.reply_bytes.get();
         self.with_room(context, op, |margin| {
             context.reply_bytes.set(reply_bytes);

@@ -2,7 +2,6 @@
 //! nothing when they fail.
 
 use ringhold_model::{
-    FeatureLevel,
     structure::{DeadlineChange, Edited},
     value::{Form, Kind},
     wire::{Conflict, Edit, Fault, NewRecord, PointOp, Ttl},
@@ -81,7 +80,7 @@ impl Stage<'_> {
     /// nothing, if the value has to be written whole instead.
     pub(crate) fn patch(&mut self, offset: usize, bytes: &[u8]) -> Result<bool, Fault> {
         let may_patch =
-            self.context.level >= FeatureLevel::STRING_PATCHES && self.context.info.sealing.wants.is_nothing();
+            self.context.info.sealing.wants.is_nothing();
         let Some(record) = self.staged.record.as_mut().filter(|record| may_patch && record.block.is_patchable()) else {
             return Ok(false);
         };

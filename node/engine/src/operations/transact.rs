@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ringhold_model::{
-    FeatureLevel, OpId, RouterId, Version,
+    OpId, RouterId, Version,
     events::EventNames,
     value::Kind,
     wire::{Allotted, Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
@@ -86,7 +86,6 @@ impl Engine {
                 }
                 Ok(Outcome::Miss)
             }
-            _ if context.level < FeatureLevel::HOLDS => Err(Fault::NotInMemory),
             // The first attempt may have been executed. Restarting the transaction is simpler than finding out, and
             // equally safe.
             _ if context.retry => Err(Fault::HoldLost),

@@ -211,7 +211,7 @@ impl Block {
     }
 
     /// Returns the head as it is sent to other nodes. For JSON values, the stub and sealed flags are cleared, because
-    /// nodes of the older release 1168c6a derive both from the value's first byte.
+    /// the receiver derives both from the value's first byte.
     #[inline]
     pub(crate) fn head_words(&self) -> [u64; 3] {
         let Head([first, second, third]) = self.head();

@@ -43,7 +43,7 @@ pub enum Refusal {
     /// The message is malformed or inconsistent.
     Damaged,
     /// An edit builds on a version that the receiver does not have. The sender must send the whole record instead (rule
-    /// S2). Since feature level 2.
+    /// S2).
     Unfounded {
         /// The sequence number of the last effect that the receiver has applied.
         applied: u64,

@@ -90,12 +90,11 @@ pub enum Body<'a> {
         /// The number of bytes to free.
         bytes: u64,
     },
-    /// A chunk for which neither node evicts anything, because the sender can save the range instead. Since feature
-    /// level 4.
+    /// A chunk for which neither node evicts anything, because the sender can save the range instead.
     ChunkIfRoom(#[serde(borrow)] ChunkRef<'a>),
-    /// Asks a pending member to make room for the next chunk, and to list what it has retained. Since feature level 5.
+    /// Asks a pending member to make room for the next chunk, and to list what it has retained.
     Prepare(Preparation),
-    /// A chunk without the records that the member has retained (rule C9). Since feature level 5.
+    /// A chunk without the records that the member has retained (rule C9).
     Difference {
         /// The records that the member lacks.
         #[serde(borrow)]
@@ -106,9 +105,9 @@ pub enum Body<'a> {
         may_evict: bool,
     },
     /// The sender's current dictionaries, of which the receiver asks for those that supersede its own. It concerns no
-    /// range. Since feature level 5.
+    /// range.
     DictionaryOffer(Vec<DictionaryLabel>),
-    /// A dictionary that the receiver has asked for. It concerns no range. Since feature level 5.
+    /// A dictionary that the receiver has asked for. It concerns no range.
     Dictionary(#[serde(borrow)] DictionaryRef<'a>),
 }
 
@@ -167,7 +166,7 @@ pub struct EffectRef<'a> {
     pub backend: Backend,
     /// The generation of the space in which the effect was created. After a clear, the effect changes nothing.
     pub generation: Generation,
-    /// The hash of the namespace and key. From feature level 5 on, it may be 0 in the `Append` of a removal, and the
+    /// The hash of the namespace and key. It may be 0 in the `Append` of a removal, and the
     /// receiver then computes it.
     pub hash: u64,
     /// The change to the record.
@@ -218,23 +217,23 @@ pub enum ChangeRef<'a> {
         reason: Reason,
     },
     /// Drops the record's cached value from memory if the record has the given version. The backend still has the
-    /// value. Since feature level 1.
+    /// value.
     DropCachedValue {
         /// The record's key.
         key: &'a str,
         /// The record's version, which does not change.
         version: Version,
     },
-    /// Marks a write-behind record as flushed to its backend if it has the given version. Since feature level 1.
+    /// Marks a write-behind record as flushed to its backend if it has the given version.
     Clean {
         /// The record's key.
         key: &'a str,
         /// The record's version, which does not change.
         version: Version,
     },
-    /// Changes members of a structure. Since feature level 2.
+    /// Changes members of a structure.
     Edit(#[serde(borrow)] DeltaRef<'a>),
-    /// A program's change, with the reply that a retry gets. Since feature level 3.
+    /// A program's change, with the reply that a retry gets.
     Replied {
         /// The sealed reply.
         #[serde(serialize_with = "raw::bytes")]
@@ -288,7 +287,7 @@ pub struct DeltaRef<'a> {
     pub key: &'a str,
     /// The version of the structure to which the edit applies.
     pub base: Version,
-    /// An encoded [`Edit`](ringhold_model::wire::Edit). From feature level 4 on, the
+    /// An encoded [`Edit`](ringhold_model::wire::Edit). The
     /// [deadlines](ringhold_model::members::Deadline) of the hash fields that it stores may follow it.
     #[serde(serialize_with = "raw::bytes")]
     pub edit: &'a [u8],
@@ -436,10 +435,10 @@ pub enum MessageResponse<'a> {
     Refused(Refusal),
     /// The primary has evicted as much as it could of what the member asked for.
     Evicted,
-    /// The pending member has room for the next chunk. Since feature level 5.
+    /// The pending member has room for the next chunk.
     Prepared(Box<Inventory>),
     /// The receiver asks for these dictionaries. If the message had records, it is refused until they have arrived (rule
-    /// D1). Since feature level 5.
+    /// D1).
     LacksDictionaries(Vec<DictionaryId>),
 }
 

@@ -69,14 +69,14 @@ pub enum OpResult {
     },
     /// The key does not exist, so nothing was changed.
     Missed,
-    /// An edit was applied to a structure, possibly without changing it. Since feature level 2.
+    /// An edit was applied to a structure, possibly without changing it.
     Edited {
         /// The record's version. If the edit removed the last member and so the record, this is its last version.
         version: Version,
         /// The numbers of members that the edit affected.
         members: Members,
     },
-    /// A program has run. This variant and the following ones exist since feature level 3.
+    /// A program has run.
     Ran {
         /// The program's replies.
         reply: KeptReply,

@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use ringhold_model::{
-    FeatureLevel, NodeId, RangeId,
+    NodeId, RangeId,
     cluster::Member,
     wire::{encode, parts::append},
 };
@@ -120,7 +120,7 @@ pub(crate) struct Sent {
 pub(super) struct BatchBuilder {
     pub(super) limits: GatherLimits,
     pub(super) now: Now,
-    /// The seed of the keys' hashes, if the peer can compute those of removals.
+    /// The seed of the keys' hashes, with which those of removals are left out.
     hash_seed: Option<u64>,
     /// The space reserved for the header, followed by the encoded messages.
     bytes: Vec<u8>,
@@ -157,9 +157,9 @@ impl BatchBuilder {
         }
     }
 
-    /// Leaves out the hashes of removals, if the feature level allows it.
+    /// Leaves out the hashes of removals, which the peer computes from their keys.
     pub(super) fn shorten_removals(&mut self, view: &View) {
-        self.hash_seed = (view.level >= FeatureLevel::SHORT_REMOVALS).then_some(view.hash_seed);
+        self.hash_seed = Some(view.hash_seed);
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -5,13 +5,13 @@
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
-use ringhold_model::{FeatureLevel, NodeId};
+use ringhold_model::NodeId;
 
 use super::batch::{Batch, BatchBuilder, GatherLimits, Sent};
 use crate::{
     replica::{
         Addressee, Next,
-        message::{Body, Inventory},
+        message::Body,
     },
     table::{Engine, Now, Shard},
 };
@@ -42,7 +42,7 @@ impl Engine {
             // The range's own effects go first, because a chunk is applied at the position at which it was read.
             if builder.add_range(&mut shard.parts[part], addressee).is_break() {
                 shard.parts[part].requeue(outbox, to);
-            } else if (!self.prepares_chunks() || shard.parts[part].fills.is_prepared(to))
+            } else if shard.parts[part].fills.is_prepared(to)
                 && !shard.is_chunk_loaded(&self.shared, part, to, chunk_bytes, builder.now)
             {
                 loading.push(range);
@@ -51,10 +51,6 @@ impl Engine {
             }
         }
         loading.into_iter().rev().for_each(|range| outbox.push_fill(to, range, true));
-    }
-
-    fn prepares_chunks(&self) -> bool {
-        self.view.load().level >= FeatureLevel::PREPARED_CHUNKS
     }
 
     /// Adds the chunk that starts at the hash `from`, or its announcement if the member has not made room yet.
@@ -66,17 +62,11 @@ impl Engine {
         builder: &mut BatchBuilder,
     ) {
         let sent = Sent { range: shard.parts[part].range.id(), to, chunk: Some((0, 0)), is_commit_notice: false };
-        let prepares = self.prepares_chunks();
-        let inventory = match prepares {
-            true => shard.parts[part].fills.take_prepared(to.member.node, from),
-            false => Some(Inventory { from, until: None, fingerprints: Vec::new() }),
-        };
+        let inventory = shard.parts[part].fills.take_prepared(to.member.node, from);
         // The window may have grown since the member made room, and a chunk that does not fit would be sent again.
         let room_bytes =
             shard.parts[part].fills.announced_bytes(to.member.node).map_or(chunk_bytes, |bytes| bytes.min(chunk_bytes));
-        if prepares {
-            shard.parts[part].fills.announce(to.member.node, chunk_bytes);
-        }
+        shard.parts[part].fills.announce(to.member.node, chunk_bytes);
         let prepare = |from| Body::Prepare(shard.preparation(&self.shared, part, from, chunk_bytes));
         let Some(inventory) = inventory else {
             builder.fill_work += chunk_bytes.min(shard.parts[part].sums.bytes() as usize);
@@ -94,7 +84,7 @@ impl Engine {
             _ => Body::Difference { chunk, reuse, may_evict },
         };
         builder.add(Sent { chunk: Some((read.len() as u64, read.bytes as u64)), ..sent }, body);
-        if let Some(next) = read.next.filter(|_| prepares) {
+        if let Some(next) = read.next {
             builder.add(sent, prepare(next));
         }
     }

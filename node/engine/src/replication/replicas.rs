@@ -37,8 +37,7 @@ impl Engine {
         changes
     }
 
-    /// Makes this node's fills wait for free room at their receivers, instead of evicting records. The cluster must
-    /// have feature level 4.
+    /// Makes this node's fills wait for free room at their receivers, instead of evicting records.
     pub fn fill_without_evicting(&self) {
         self.shared.ranges.fills_without_evicting.store(true, Relaxed);
     }

@@ -148,31 +148,6 @@ impl Item {
         if self.block.is_apart() { self.size() * OPENING_FACTOR } else { self.block.value().len() as u64 }
     }
 
-    /// Converts a binary value or a structure to JSON text, for older routers that support only JSON.
-    #[inline]
-    pub fn make_json(&mut self) {
-        let kind = self.block.data_type();
-        if !kind.is_json() {
-            self.block = self.with_json_kind(&kind.to_json(self.block.value()));
-        }
-    }
-
-    /// Relabels the result of a `Pick` read with the closest JSON type, for older routers that cannot decode the
-    /// record's real type. Such a router refuses structure commands on the item. But it can still decode the response
-    /// to `Pick::Nothing`, from whose value it reads the primary's clock.
-    pub fn make_kind_json(&mut self) {
-        self.block = self.with_json_kind(self.block.value());
-    }
-
-    fn with_json_kind(&self, value: &[u8]) -> Block {
-        let block = &self.block;
-        let record = NewRecord { value, data_type: block.data_type().data_type().into(), ..block.record() };
-        let mut relabelled =
-            Block::build(block.key(), &record, block.created_at_ms()).expect("its other parts are as they were");
-        relabelled.set_version(block.version());
-        relabelled
-    }
-
     /// Returns the value's data type.
     #[inline]
     pub fn data_type(&self) -> Kind {

@@ -7,7 +7,7 @@ use std::sync::{
 
 use arc_swap::ArcSwap;
 use ringhold_model::{
-    FeatureLevel, Generation, NamespaceId, NodeId,
+    Generation, NamespaceId, NodeId,
     cluster::{ClusterState, RangeRecord, Reservation},
     config::{Backend, CacheConfig, Strategy},
     key::{DEFAULT_NAMESPACE, OWN_NAMESPACE},
@@ -52,8 +52,6 @@ pub(crate) struct View {
     pub is_led: Vec<bool>,
     /// The fewest in-sync members that a range needs to accept writes.
     pub min_in_sync: u8,
-    /// The cluster's feature level.
-    pub level: FeatureLevel,
     /// The seed of the keys' hashes.
     pub hash_seed: u64,
     /// The index in `spaces` of the default namespace's memory space, which lookups try first.
@@ -156,7 +154,6 @@ impl Registry {
             held_ranges: 0,
             is_led: Vec::new(),
             min_in_sync: 1,
-            level: FeatureLevel::BASELINE,
             hash_seed: 0,
             usual: 0,
         }
@@ -178,7 +175,6 @@ impl Registry {
             is_led: state.ranges.iter().map(|record| record.primary == Some(me)).collect(),
             index: state.applied,
             min_in_sync: state.settings.min_in_sync,
-            level: state.level,
             hash_seed: state.hash_seed,
             ..self.empty_view()
         }

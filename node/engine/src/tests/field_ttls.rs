@@ -3,7 +3,6 @@
 use std::{sync::Arc, task::Poll};
 
 use ringhold_model::{
-    FeatureLevel,
     config::{Backend, CacheConfig},
     members::{Deadline, Member, append, append_deadlines, members},
     value::Kind,
@@ -138,14 +137,4 @@ fn a_copy_of_an_encrypted_and_compressed_hash_keeps_its_deadlines() {
     rig.engine.open((rig.namespace, Backend::Memory), &mut item).unwrap();
     store(&mut rig, "copy", item.full().value);
     assert_eq!(run(&mut rig, "copy", "hpttl copy fields 2 a b; hget copy a"), Ok(format!("*2 :50 :-1 $300 {long}")));
-}
-
-#[test]
-fn field_ttls_need_feature_level_4() {
-    let mut rig = Rig::new(unlimited());
-    rig.state.level = FeatureLevel::V3;
-    rig.apply();
-    assert!(matches!(run(&mut rig, "h", "hset h a 1; hexpire h 9 fields 1 a"), Err(Fault::Unsupported(_))));
-    assert!(matches!(store(&mut rig, "h", &staggered(1, u64::MAX / 4)), Outcome::Failed(Fault::Unsupported(_))));
-    assert_eq!(rig.engine.held(), (0, 0));
 }

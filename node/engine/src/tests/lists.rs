@@ -1,4 +1,4 @@
-//! Tests lists on one node: encryption, the feature level, and waiting for a key.
+//! Tests lists on one node: encryption, and waiting for a key.
 
 use std::{
     pin::Pin,
@@ -7,8 +7,7 @@ use std::{
 };
 
 use ringhold_model::{
-    Epoch, FeatureLevel,
-    config::{Backend, CacheConfig},
+    Epoch, config::{Backend, CacheConfig},
     value::Kind,
     wire::{Action, Fault, KeyWaitRequest, NewRecord},
 };
@@ -54,18 +53,6 @@ fn elements_are_encrypted_however_they_are_written() {
     assert!(!item.block.structure().unwrap().value().windows(6).any(|part| part == b"secret"));
     rig.engine.open((rig.namespace, Backend::Memory), &mut item).unwrap();
     assert_eq!(*item.full().json(), *br#"["secret5","secret3","secret1","secret4"]"#);
-}
-
-#[test]
-fn lists_are_refused_while_a_replica_may_run_an_older_release() {
-    let mut rig = Rig::new(unlimited());
-    rig.state.level = FeatureLevel::V2;
-    rig.apply();
-    let refused = set_list(&mut rig, "l", r#"["a"]"#);
-    assert!(matches!(&refused, Outcome::Failed(Fault::Unsupported(why)) if why.contains("lists")), "{refused:?}");
-    rig.state.level = FeatureLevel::V3;
-    rig.apply();
-    assert!(matches!(set_list(&mut rig, "l", r#"["a"]"#), Outcome::Stored { .. }));
 }
 
 #[test]

@@ -132,14 +132,3 @@ fn what_breaks_the_protocol_is_refused() {
     let outcome = rig.set("a", &New { tags: vec![&tag], ..New::value(b"1") });
     assert!(matches!(outcome, Outcome::Failed(Fault::Malformed)));
 }
-
-#[test]
-fn a_copy_whose_tags_an_older_router_has_cut_short_is_refused() {
-    let rig = Rig::new(unlimited());
-    let all: Vec<String> = (0..33).map(|n| n.to_string()).collect();
-    let metadata = format!(r#"{{"tags":{all:?}}}"#);
-    let mut record = New::value(b"1").record();
-    (record.metadata, record.tags) = (Some(metadata.as_bytes()), all[..32].iter().map(String::as_str).collect());
-    let refused = rig.run("k", Action::Set { n: 1, record });
-    assert!(matches!(&refused, Outcome::Failed(Fault::Unsupported(why)) if why.contains("routers")), "{refused:?}");
-}

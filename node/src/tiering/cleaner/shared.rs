@@ -3,7 +3,6 @@
 use ringhold_backends::{RowKey, Stamp};
 use ringhold_engine::Outcome;
 use ringhold_model::{
-    FeatureLevel,
     config::Backend,
     key::key_hash,
     wire::{Action, PointOp},
@@ -68,9 +67,7 @@ pub(super) async fn sweep_rows(
             Origin::Namespace(id) if id > namespace => {}
             Origin::Namespace(_) | Origin::Unstated if is_orphan(outcome, stamp) => orphans.push(row),
             // An unreadable row that still belongs to an item has a stub or a placeholder.
-            Origin::Unreadable if state.level >= FeatureLevel::PLACEHOLDERS && is_orphan(outcome, stamp) => {
-                former.push(row)
-            }
+            Origin::Unreadable if is_orphan(outcome, stamp) => former.push(row),
             // Epochs and namespace ids are both log indexes. If the range's epoch is older than the namespace, all of
             // the namespace's rows have at least that epoch. Other unreadable rows stay, because a node with the right
             // encryption key may be able to read them.

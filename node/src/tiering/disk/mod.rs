@@ -10,7 +10,7 @@ use std::{
     path::PathBuf,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -34,8 +34,6 @@ const REPORTED_FOR: Duration = Duration::from_secs(15 * 60);
 /// The state that a wrapped driver shares with the node's tasks. The atomics are independent of each other, and so relaxed.
 #[derive(Debug, Default)]
 pub(crate) struct DiskState {
-    /// Whether new rows get a checksum. It is set once the cluster's feature level allows it.
-    pub(super) writes_checksums: AtomicBool,
     damaged: AtomicU64,
     /// The number of signs that rows are missing, apart from those that the driver counts.
     missing: AtomicU64,
@@ -106,6 +104,8 @@ impl DiskState {
 pub(super) struct Disk {
     pub(super) driver: Box<dyn Driver>,
     pub(super) state: Arc<DiskState>,
+    /// Whether rows get a checksum here. The file backend has its own.
+    pub(super) adds_checksums: bool,
 }
 
 impl Disk {
@@ -136,7 +136,7 @@ impl Disk {
         let new = rows.iter().filter(|row| !is_ledger(&row.key) && !is_tombstone(&row.body));
         self.state.floor.admit(&*self.driver, new.map(|row| self.size_of(row))).await?;
         let summed: Option<Vec<Row>> =
-            self.state.writes_checksums.load(Relaxed).then(|| rows.iter().map(checksum::added).collect());
+            self.adds_checksums.then(|| rows.iter().map(checksum::added).collect());
         self.driver.put(summed.as_deref().unwrap_or(rows)).await
     }
 

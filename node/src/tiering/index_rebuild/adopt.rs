@@ -7,7 +7,7 @@ use ringhold_backends::{
 };
 use ringhold_engine::{Executed, Now, Outcome, PLACEHOLDER_TAG, RecordLocation};
 use ringhold_model::{
-    FeatureLevel, MembershipId, NamespaceId, Version,
+    MembershipId, NamespaceId, Version,
     config::{Backend, Strategy},
     value::{Kind, Stub, Tier},
     wire::{Action, Condition, Fault, NewRecord, PointOp, Ttl},
@@ -120,7 +120,7 @@ impl Index<'_> {
                 let stub = stub(stamp, row.plain()?.len(), row.strategy);
                 Some(Found::Item(Box::new(row), stub))
             }
-            Err(Error::Unreadable(why)) if !is_corrupt(why) && self.state.level >= FeatureLevel::PLACEHOLDERS => {
+            Err(Error::Unreadable(why)) if !is_corrupt(why) => {
                 let stamp = Stamp::of(stored).filter(|stamp| stamp.cluster == self.state.cluster)?;
                 // A write-through stub takes the least room, because only cached values count towards the limits.
                 Some(Found::Sealed(stub(stamp, stored.len(), Some(Strategy::WriteThrough))))

@@ -17,13 +17,13 @@ use futures_util::future::{join_all, try_join_all};
 use parking_lot::Mutex;
 use ringhold_engine::{Engine, RecordLocation, Removal, Rows};
 use ringhold_model::{
-    FeatureLevel, NamespaceId, NodeId, RangeId,
+    NamespaceId, NodeId, RangeId,
     cluster::{Change, ClusterState},
     config::Backend,
     fail_point::FailPoint,
     wire::{Channel, Fault, Method, decode, encode},
 };
-use ringhold_rpc::{CallError, Callers, CallersOptions, Deadline};
+use ringhold_rpc::{Callers, CallersOptions, Deadline};
 use serde::{Deserialize, Serialize};
 
 use super::{heal::write_valueless, write};
@@ -58,7 +58,7 @@ struct SettleRequest {
     locations: Vec<(NamespaceId, u64)>,
     /// Whether all records must be written. If `locations` is not empty, this applies only to its first namespace.
     all: bool,
-    /// With `all` and a namespace, whether deletions from a shared backend are awaited too. Older releases always await them.
+    /// With `all` and a namespace, whether deletions from a shared backend are awaited too.
     removals: bool,
 }
 
@@ -70,7 +70,6 @@ impl SettleRequest {
 }
 
 /// Waits until the other replicas have written these records to disk, and have deleted the rows that they leave behind.
-/// Older releases do the latter only with `removals`.
 ///
 /// # Errors
 /// `Unknown` if a replica that is still a member does not confirm before the deadline.
@@ -258,12 +257,7 @@ async fn request_settle(tiering: &Tiering, replica: NodeId, request: &[u8], dead
     };
 
     let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(replica));
-    match caller.call(Method::Settle, request, deadline).await {
-        // A node of the previous release does not support `Settle` and could never confirm, so treat its `Unsupported`
-        // as a confirmation.
-        Ok(_) | Err(CallError::Fault(Fault::Unsupported(_))) => true,
-        Err(_) => false,
-    }
+    caller.call(Method::Settle, request, deadline).await.is_ok()
 }
 
 pub(crate) async fn serve(tiering: &Tiering, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
@@ -301,13 +295,9 @@ async fn settle(tiering: &Tiering, request: &SettleRequest, deadline: Deadline) 
             removals::settled_at(tiering, backend, &locations, request.removals, deadline).await
         }
         None => {
-            if request.all {
-                write_all(tiering, engine, deadline).await?;
-            }
+            write_all(tiering, engine, deadline).await?;
             for (served, store) in tiering.stores.served() {
-                // Without `all`, this is the invalidation of an older release.
-                let is_asked_for = if request.all { !store.is_shared() } else { served == backend };
-                if is_asked_for {
+                if !store.is_shared() {
                     removals::settled(tiering, served, deadline).await?;
                 }
             }
@@ -333,8 +323,7 @@ async fn write_all(tiering: &Tiering, engine: &Engine, deadline: Deadline) -> Re
 /// Writes the rows at `locations`, and returns whether the disk took all of them.
 ///
 /// # Errors
-/// `Busy` if the disk has not taken all. Until nodes report sick disks, nothing would exclude this one, so only the values count
-/// that are missing from the journal or may have been acknowledged from memory.
+/// `Busy` if the disk has not taken all (rule R6).
 async fn write_owed(
     tiering: &Tiering,
     engine: &Engine,
@@ -342,8 +331,5 @@ async fn write_owed(
     deadline: Deadline,
 ) -> Result<bool, Fault> {
     let is_written = write(tiering, engine, locations, deadline).await;
-    let is_owed = |location: &RecordLocation| engine.lacks_journal(*location) || engine.needs_previous_row(*location);
-    let are_all_owed =
-        tiering.base.control.state().level >= FeatureLevel::DISK_REPORTS && !FailPoint::ConfirmRefusedRows.is_set();
-    if !is_written && (are_all_owed || locations.iter().any(is_owed)) { Err(Fault::Busy) } else { Ok(is_written) }
+    if is_written || FailPoint::ConfirmRefusedRows.is_set() { Ok(is_written) } else { Err(Fault::Busy) }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use futures_util::future::join_all;
 use ringhold_backends::{Error, Home, Put, Row, RowKey, Stamp, row::body_of};
 use ringhold_engine::{Engine, RecordLocation, Rows, Unwritten};
-use ringhold_model::{Epoch, FeatureLevel, Version, config::Backend};
+use ringhold_model::{Epoch, Version, config::Backend};
 use ringhold_rpc::Deadline;
 
 use crate::tiering::{Tiering, journal_folder, store::DISK_WAIT_MIN};
@@ -132,11 +132,7 @@ async fn write_batch(
                 continue;
             }
             // Under rule R6 nobody acknowledges this write, so the old row may be the item's only acknowledged one.
-            Put::Refused(error) if tiering.base.control.state().level >= FeatureLevel::DISK_REPORTS => error,
-            Put::Refused(error) => {
-                refused.push((row.key.clone(), row.stamp));
-                error
-            }
+            Put::Refused(error) => error,
             // The disk already has a row with a higher stamp. A write-through or write-behind item gets its stamp from
             // the primary, so that row can only be an orphan from an earlier membership of this node. Delete it and
             // retry.

@@ -35,7 +35,7 @@ impl Serving<'_> {
 
     /// Performs the change. `Err` is an early outcome that needed no backend write, and is not necessarily a failure.
     async fn try_change(&self, op: &PointOp<'_>, write_path: WritePath) -> Result<Outcome, Outcome> {
-        self.check_level(write_path).await.map_err(Outcome::Failed)?;
+        self.note_tiers(write_path).await.map_err(Outcome::Failed)?;
         let _locks = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
         self.admit(op).await?;
         if write_path.is_behind() {

@@ -47,7 +47,7 @@ impl Serving<'_> {
     /// Executes the first writes, at least one, and returns their outcomes. It stops at an overwrite of a stored item for
     /// which the earlier ones have left no room.
     pub(super) async fn write_some(&self, mut ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
-        let locks = match self.check_level(write_path).await {
+        let locks = match self.note_tiers(write_path).await {
             Ok(()) => self.lock(ops, write_path).await,
             Err(fault) => Err(fault),
         };

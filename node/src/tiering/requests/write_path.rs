@@ -1,12 +1,9 @@
 //! Chooses where a write stores its value, from the item's strategy, its backend, and whether that backend is shared or
 //! local.
 
-use std::{sync::Arc, time::Duration};
-
 use ringhold_engine::{RecordLocation, Rows};
 use ringhold_model::{
-    FeatureLevel, Version,
-    cluster::ClusterState,
+    Version,
     config::{Backend, Strategy},
     value::{Form, Stub, Tier},
     wire::{Action, Fault, NewRecord, PointOp},
@@ -14,9 +11,6 @@ use ringhold_model::{
 
 use super::Serving;
 use crate::tiering::{fault_of, index_rebuild, local::Removal};
-
-/// Maximum time to wait for the nodes of a new cluster to report their feature level.
-const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WritePath {
@@ -180,15 +174,12 @@ impl Serving<'_> {
         RecordLocation { namespace: self.request.namespace, backend: self.request.backend, hash: op.hash }
     }
 
-    /// Checks that all nodes support write-through and write-behind items, if `write_path` needs that. A new cluster
-    /// raises its feature level right after it forms, so this waits briefly.
+    /// Records in the journal that `memory` has items in a backend, if `write_path` stores one there. Otherwise the
+    /// backend would not be scanned for them after a restart of all nodes.
     ///
     /// # Errors
-    /// A node's release is too old for such items, or the journal could not record that they are in use.
-    pub(super) async fn check_level(&self, write_path: WritePath) -> Result<(), Fault> {
-        let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::WRITE_STRATEGIES;
-        // Record in the journal that `memory` has items in a backend. Otherwise the backend would not be scanned for
-        // them after a restart of all nodes.
+    /// The journal could not record it.
+    pub(super) async fn note_tiers(&self, write_path: WritePath) -> Result<(), Fault> {
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory
             || index_rebuild::record_tiers(self.tiering).await;
@@ -196,13 +187,6 @@ impl Serving<'_> {
             let reason = "the journal does not take a note".into();
             return Err(Fault::BackendDown { backend: self.request.backend, reason });
         }
-        if !write_path.is_in_tiers() || can_all(&self.tiering.base.control.state()) {
-            return Ok(());
-        }
-        let (mut states, wait) = (self.tiering.base.control.watch(), LEVEL_TIMEOUT.min(self.deadline.remaining() / 2));
-        if matches!(tokio::time::timeout(wait, states.wait_for(can_all)).await, Ok(Ok(_))) {
-            return Ok(());
-        }
-        Err(Fault::Unsupported("write_through and write_behind work when all nodes are upgraded".into()))
+        Ok(())
     }
 }

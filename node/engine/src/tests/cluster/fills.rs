@@ -1,7 +1,7 @@
 //! Tests that fills yield to writes, and that room is made before a chunk is sent.
 
 use ringhold_model::{
-    FeatureLevel, RangeId,
+    RangeId,
     cluster::ClusterState,
     config::CacheConfig,
     wire::{Action, decode},
@@ -79,12 +79,8 @@ fn a_chunk_is_no_larger_than_announced_if_the_window_has_grown_since() {
 }
 
 #[test]
-fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
-    for level in [FeatureLevel::V4, FeatureLevel::SHORT_REMOVALS] {
+fn an_eviction_travels_without_its_hash() {
         let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
-        let mut state = ClusterState::clone(world.log.now());
-        state.level = level;
-        world.nodes[1].engine.apply_view(&state, id(1), world.now());
         let victim = world.key_in(1, 0);
         world.put(1, &victim, "1");
         drop(world.set(1, &world.key_in(1, 1), "1"));
@@ -96,10 +92,9 @@ fn an_eviction_travels_without_its_hash_once_all_nodes_can_compute_it() {
                 Body::Append { effect, .. } if matches!(effect.change, ChangeRef::Remove { .. }) => Some(effect.hash),
                 _ => None,
             });
-        assert_eq!(sent, Some(if level == FeatureLevel::V4 { world.hash(&victim) } else { 0 }));
+        assert_eq!(sent, Some(0));
         world.deliver_all();
         world.assert_equal(1);
-    }
 }
 
 #[test]
