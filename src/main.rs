@@ -18,6 +18,7 @@ mod fields;
 mod figures;
 mod log_queue;
 mod memory;
+mod migrations;
 mod output;
 #[cfg(test)]
 #[path = "../tests/suite/parsers/replay.rs"]

@@ -23,6 +23,7 @@ mod lease;
 mod leaving;
 mod memory;
 mod metrics;
+mod migrations;
 mod node;
 mod options;
 mod persist;

@@ -24,18 +24,13 @@ use ringhold_model::text::Decoder;
 use serde_json::value::RawValue;
 
 use self::rows::Conversion;
-use super::{
-    backup::counted,
-    export,
-    export_folder::newest,
-    input::{Source, last_line},
-    left_out, progress,
-};
+use super::{backup::counted, export, export_folder::newest, input::Source, left_out, progress};
 use crate::{
     cli::{ImportArgs, word},
     client::{ApiResponse, Client, JSON, NDJSON, Path, reason},
     failure::Failure,
     fields::Fields,
+    migrations,
     output::{cell, table},
     terminal::print_note,
 };
@@ -52,7 +47,7 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
         None => {
             let text = Decoder::default().decode(&first);
             let (content_type, is_export) = (content_type(&text), export::begins_as_written(text.trim_ascii_start()));
-            if let Some(line) = closing_line(file, &first).filter(|_| content_type == NDJSON) {
+            if let Some(line) = migrations::closing_line(file, &first).filter(|_| content_type == NDJSON) {
                 drop(first.splice(0..0, line.into_bytes()));
             }
             let response = upload(arguments, client, (source, first), content_type).await?;
@@ -162,19 +157,6 @@ fn check_room(outcome: &Fields<'_>) -> Result<(), Failure> {
         "{problem}. Raise the limit and repeat the import. Unless the limit is a quota, --allow-eviction lets the import evict \
          items instead"
     )))
-}
-
-/// Returns the last line of the export file if Ringhold's first release wrote it. In such a file only that line has
-/// `exported_at`. The caller sends it before the items, so that the router can skip the items that have expired since
-/// the export.
-fn closing_line(file: &FilePath, first: &[u8]) -> Option<String> {
-    let begin = String::from_utf8_lossy(first.split(|byte| *byte == b'\n').next()?);
-    let item = serde_json::from_str::<Fields<'_>>(&begin).ok()?;
-    let is_old = item.get("key").is_some() && item.get("exported_at").is_none();
-    let line = is_old.then(|| last_line(file)).flatten()?;
-    let end: Fields<'_> = serde_json::from_str(&line).ok()?;
-    let closes = end.get("key").is_none() && end.get("exported_at").is_some() && end.get("coverage").is_some();
-    closes.then(|| format!("{line}\n"))
 }
 
 fn summary(response: &ApiResponse) -> String {

@@ -3,7 +3,7 @@
 use std::{
     borrow::Cow,
     fs::File,
-    io::{self, Read, Seek, SeekFrom},
+    io::{self, Read},
     path::Path,
     thread,
 };
@@ -91,18 +91,6 @@ fn read_chunk(reader: &mut impl Read) -> io::Result<Vec<u8>> {
             Err(error) => return Err(error),
         }
     }
-}
-
-/// Returns the last line of a file, truncated to the size of one chunk. Returns `None` if it is not UTF-8 or cannot be
-/// read.
-pub(super) fn last_line(path: &Path) -> Option<String> {
-    let mut file = File::open(path).ok().filter(|file| file.metadata().is_ok_and(|known| known.is_file()))?;
-    let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(CHUNK_BYTES as u64))).ok()?;
-    let mut end = Vec::new();
-    file.read_to_end(&mut end).ok()?;
-    let line = end.trim_ascii_end().rsplit(|byte| *byte == b'\n').next()?;
-    String::from_utf8(line.to_vec()).ok()
 }
 
 /// The remedy for a value that is not text.

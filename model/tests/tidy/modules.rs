@@ -25,7 +25,7 @@ const ENGINE: Layers = &[
 ];
 
 const NODE: Layers = &[
-    &["clock", "filled", "lease", "stop_timeout"],
+    &["clock", "filled", "lease", "migrations", "stop_timeout"],
     &["base"],
     &["execution"],
     &["memory", "persist", "pubsub", "replication", "tiering"],

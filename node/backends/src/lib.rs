@@ -5,7 +5,7 @@
 //! node's `tiering` module decides what to store.
 //!
 //! Reading order: `row` → `driver` → `error` → `version` → `settings` → `url_options` → `time_limit` → `disk_threads` →
-//! `clock` → the drivers → `breaker` → `packed`.
+//! `clock` → the drivers → `breaker` → `packed` → `migrations`.
 
 pub mod breaker;
 mod clock;
@@ -15,6 +15,7 @@ pub mod driver;
 pub mod error;
 pub mod file;
 pub mod memcached;
+mod migrations;
 pub mod packed;
 pub mod redis;
 pub mod row;

@@ -9,9 +9,7 @@ use std::{
 };
 
 use ringhold_engine::{Commit, Engine, Execution, Outcome, Turn};
-use ringhold_model::{
-    wire::{Action, Fault, PointOp, PointRequest},
-};
+use ringhold_model::wire::{Action, Fault, PointOp, PointRequest};
 
 use super::{
     Executor, Terms,

@@ -10,9 +10,9 @@ use ringhold_model::{
     config::Backend,
     pattern::Lookup,
     wire::{
-        AnalyticsReply, Attribution, Fault, FirstKeysRequest, LargestKeysRequest, Method, Operation,
-        RemoveRequest, ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest,
-        SurveyRequest, TaggedKeysRequest, decode, decode_next,
+        AnalyticsReply, Attribution, Fault, FirstKeysRequest, LargestKeysRequest, Method, Operation, RemoveRequest,
+        ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest, SurveyRequest, TaggedKeysRequest,
+        decode, decode_next,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
@@ -20,7 +20,7 @@ use serde::Deserialize;
 use tokio::time::Instant;
 
 use super::{
-    bounds::{Bounds, on_worker, as_step},
+    bounds::{Bounds, as_step, on_worker},
     diagnosis,
     walk_result::{WalkResult, write},
 };
@@ -50,8 +50,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         };
         let (namespace, backend) = key;
         let mut outcome =
-            run(&node, Request { method, body, namespace, backend, lookup, may_be_short }, view, deadline)
-                .await;
+            run(&node, Request { method, body, namespace, backend, lookup, may_be_short }, view, deadline).await;
         if let (Method::Remove | Method::SharedRemove, Ok(response)) = (method, &mut outcome)
             && let Some(age_ms) = node.executor.warm_up_reads.age_ms(namespace)
         {

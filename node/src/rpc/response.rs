@@ -4,9 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ringhold_engine::{Block, Engine, Item, Outcome};
-use ringhold_model::{
-    wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN},
-};
+use ringhold_model::wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN};
 use ringhold_rpc::{FRAME_BYTES_MAX, ReplyBuffer};
 
 use crate::{

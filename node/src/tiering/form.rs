@@ -97,10 +97,7 @@ impl RowCodec {
             Some([plain, ((backend, separate_folder(&record.name, backend).into()), sealing)])
         };
         let by_space = spaces.filter_map(sealing).flatten().collect();
-        self.sealings.store(Arc::new(Sealings {
-            by_space,
-            fallback,
-        }));
+        self.sealings.store(Arc::new(Sealings { by_space, fallback }));
     }
 
     /// Encodes rows for the backend. Rows that need encryption while no key is configured are left out, and returned as

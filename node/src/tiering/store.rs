@@ -93,7 +93,8 @@ impl Store {
         let (last_ledger, write_health, setbacks, listing, reading, removed) = Default::default();
         let disk = Arc::<DiskState>::default();
         let adds_checksums = backend != Backend::File;
-        let driver = if driver.is_shared() { driver } else { Box::new(Disk { driver, state: disk.clone(), adds_checksums }) };
+        let driver =
+            if driver.is_shared() { driver } else { Box::new(Disk { driver, state: disk.clone(), adds_checksums }) };
         Self {
             backend,
             driver,

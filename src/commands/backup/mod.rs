@@ -5,7 +5,6 @@
 //! Reading order: `file` → `source` → `data_key` → `save` → `contents` → `target` → `step` → `plan` → `load` → `evictions` → `restore`.
 
 mod contents;
-mod covering;
 mod data_key;
 mod dictionaries;
 mod evictions;

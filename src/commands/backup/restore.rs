@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use super::{
     contents::{self, Contents},
-    covering::restore_covering_values,
     data_key,
     evictions::Evictions,
     file::{Header, Omission, Reader, SpaceSize},
@@ -22,6 +21,7 @@ use crate::{
     cli::Conflict,
     client::{Path, Retrying},
     failure::Failure,
+    migrations,
 };
 
 const CHOOSE: &str = "give --on-conflict skip to keep existing items, or --on-conflict replace to overwrite them";
@@ -78,7 +78,7 @@ impl<'a> Restore<'a> {
         };
         let target = target::inspect(api, &needed, importance).await?;
         if target.state.has_covering_fields() {
-            restore_covering_values(&mut contents.state)?;
+            migrations::restore_covering_values(&mut contents.state)?;
         }
         let is_usable = |backend: &Backend| target.backends.contains(backend) && !target.down.contains(backend);
         let missing = needed.iter().filter(|backend| !is_usable(backend)).map(|backend| {

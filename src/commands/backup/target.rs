@@ -48,8 +48,7 @@ pub(super) async fn inspect(
     importance: impl Fn(Backend) -> Importance,
 ) -> Result<Target, Failure> {
     let state = formed_state(api).await?;
-    if state.has_covering_fields() && !takes_covering_fields(api).await?
-    {
+    if state.has_covering_fields() && !takes_covering_fields(api).await? {
         return Err(Failure::failed("a backup can be restored only once this router is upgraded"));
     }
     // Count the items in memory first, which waits until all ranges are served. Otherwise a backend would appear to be

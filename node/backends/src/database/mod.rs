@@ -332,16 +332,11 @@ fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
     if let Some(folder) = file.parent() {
         make_folder(folder)?;
     }
-    let options = |file: &Path| SqliteConnectOptions::new().filename(file).create_if_missing(true);
-    // sqlx percent-decodes the path, so `%` must be escaped. An older release did not escape it and created its
-    // database at the decoded path. If only that file exists, keep using it.
-    let read = SqliteConnectOptions::from_url(&options(&file).to_url_lossy());
-    let is_read = !file.exists() && read.is_ok_and(|read| read.get_filename().exists());
-    let file = match file.to_str() {
-        Some(path) if !is_read => path.replace('%', "%25").into(),
-        _ => file,
-    };
-    AnyConnectOptions::from_url(&options(&file).to_url_lossy()).map_err(io::Error::other)
+    let file = migrations::misplaced_sqlite_file(&file).unwrap_or(file);
+    // sqlx percent-decodes the path, so `%` must be escaped.
+    let escaped = file.to_str().map(|path| PathBuf::from(path.replace('%', "%25")));
+    let options = SqliteConnectOptions::new().filename(escaped.unwrap_or(file)).create_if_missing(true);
+    AnyConnectOptions::from_url(&options.to_url_lossy()).map_err(io::Error::other)
 }
 
 /// Parses the cursor of a scan: the id of the last row, in hexadecimal digits.

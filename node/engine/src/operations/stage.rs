@@ -79,8 +79,7 @@ impl Stage<'_> {
     /// Overwrites part of a string in a way that is replicated without the rest of it. Returns `false`, and changes
     /// nothing, if the value has to be written whole instead.
     pub(crate) fn patch(&mut self, offset: usize, bytes: &[u8]) -> Result<bool, Fault> {
-        let may_patch =
-            self.context.info.sealing.wants.is_nothing();
+        let may_patch = self.context.info.sealing.wants.is_nothing();
         let Some(record) = self.staged.record.as_mut().filter(|record| may_patch && record.block.is_patchable()) else {
             return Ok(false);
         };

@@ -9,10 +9,7 @@ use ringhold_model::NodeId;
 
 use super::batch::{Batch, BatchBuilder, GatherLimits, Sent};
 use crate::{
-    replica::{
-        Addressee, Next,
-        message::Body,
-    },
+    replica::{Addressee, Next, message::Body},
     table::{Engine, Now, Shard},
 };
 

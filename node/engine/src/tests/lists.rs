@@ -7,7 +7,8 @@ use std::{
 };
 
 use ringhold_model::{
-    Epoch, config::{Backend, CacheConfig},
+    Epoch,
+    config::{Backend, CacheConfig},
     value::Kind,
     wire::{Action, Fault, KeyWaitRequest, NewRecord},
 };

@@ -5,9 +5,11 @@
 //! ```
 
 use bytes::Bytes;
-use ringhold_backends::{Row, RowKey, Stamp};
+use ringhold_backends::{Row, RowKey};
 use ringhold_model::fail_point::FailPoint;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::migrations;
 
 /// Every other encoding's prefix differs from this one in several bits.
 const HEAD: &[u8] = b"summed1:";
@@ -17,9 +19,9 @@ pub(super) fn added(row: &Row) -> Row {
     Row { body: [HEAD, &sum(&row.key, &row.body), &row.body].concat().into(), ..row.clone() }
 }
 
-/// Returns a stored row without its checksum, or `None` if it is damaged. A row of an older release has none.
+/// Returns a stored row without its checksum, or `None` if it is damaged.
 pub(super) fn verified(key: &RowKey, stored: Bytes) -> Option<Bytes> {
-    let Some(rest) = stored.strip_prefix(HEAD) else { return Stamp::of(&stored).map(|_| stored) };
+    let Some(rest) = stored.strip_prefix(HEAD) else { return migrations::row_without_checksum(stored) };
     let (expected, body) = rest.split_first_chunk()?;
     (*expected == sum(key, body) || FailPoint::TrustDamagedRows.is_set()).then(|| stored.slice_ref(body))
 }
@@ -34,6 +36,7 @@ fn sum(key: &RowKey, body: &[u8]) -> [u8; 8] {
 mod tests {
     use std::time::Duration;
 
+    use ringhold_backends::Stamp;
     use ringhold_model::{ClusterId, Version};
 
     use super::*;

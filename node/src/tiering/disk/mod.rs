@@ -135,8 +135,7 @@ impl Disk {
         // The ledger and tombstones keep outdated rows from coming back, so they may use the last room.
         let new = rows.iter().filter(|row| !is_ledger(&row.key) && !is_tombstone(&row.body));
         self.state.floor.admit(&*self.driver, new.map(|row| self.size_of(row))).await?;
-        let summed: Option<Vec<Row>> =
-            self.adds_checksums.then(|| rows.iter().map(checksum::added).collect());
+        let summed: Option<Vec<Row>> = self.adds_checksums.then(|| rows.iter().map(checksum::added).collect());
         self.driver.put(summed.as_deref().unwrap_or(rows)).await
     }
 

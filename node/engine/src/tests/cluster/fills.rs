@@ -80,21 +80,20 @@ fn a_chunk_is_no_larger_than_announced_if_the_window_has_grown_since() {
 
 #[test]
 fn an_eviction_travels_without_its_hash() {
-        let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
-        let victim = world.key_in(1, 0);
-        world.put(1, &victim, "1");
-        drop(world.set(1, &world.key_in(1, 1), "1"));
-        world.send((1, 2), WIDE);
+    let mut world = World::calm_with(CacheConfig { max_items: 1, ..unlimited() });
+    let victim = world.key_in(1, 0);
+    world.put(1, &victim, "1");
+    drop(world.set(1, &world.key_in(1, 1), "1"));
+    world.send((1, 2), WIDE);
 
-        let bodies = world.bodies((1, 2));
-        let sent =
-            decode::<Request<'_>>(&bodies[0]).unwrap().messages.into_iter().find_map(|message| match message.body {
-                Body::Append { effect, .. } if matches!(effect.change, ChangeRef::Remove { .. }) => Some(effect.hash),
-                _ => None,
-            });
-        assert_eq!(sent, Some(0));
-        world.deliver_all();
-        world.assert_equal(1);
+    let bodies = world.bodies((1, 2));
+    let sent = decode::<Request<'_>>(&bodies[0]).unwrap().messages.into_iter().find_map(|message| match message.body {
+        Body::Append { effect, .. } if matches!(effect.change, ChangeRef::Remove { .. }) => Some(effect.hash),
+        _ => None,
+    });
+    assert_eq!(sent, Some(0));
+    world.deliver_all();
+    world.assert_equal(1);
 }
 
 #[test]

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 
 /// Converts a state from before feature level 8 as an upgrade does. The `backup` of release 0.6.0 drops these values even
 /// from a newer cluster's state, but keeps what the backends have inherited from them, so they are derived from that.
-pub(super) fn restore_covering_values(state: &mut ClusterState) -> Result<(), Failure> {
+pub(crate) fn restore_covering_values(state: &mut ClusterState) -> Result<(), Failure> {
     state.cover_backends();
     let dropped_in = |&id: &NamespaceId| {
         let values: Vec<_> =
