@@ -44,8 +44,8 @@ pub(crate) use self::{
         TouchArgs, WarmArgs,
     },
     cluster::{
-        ApplyArgs, ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, QuotaArgs, RecoverArgs,
-        RemoveArgs, RestoreArgs, ScaleInArgs, SettingsArgs, StatusArgs, WeightArgs,
+        ChangeArgs, ClusterCommand, DrainArgs, MaintenanceCommand, NamespacesArgs, RecoverArgs, RemoveArgs,
+        RestoreArgs, ScaleInArgs, StatusArgs, WeightArgs,
     },
     completions::CompletionsArgs,
     config::{ConfigCommand, DocumentArgs, FieldCommand, RevisionArgs, Syntax},

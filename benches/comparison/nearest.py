@@ -71,7 +71,7 @@ def main() -> None:
     for strategy, read_from in itertools.product(["lru", "lfu", "s3fifo", "w_tinylfu"], ["primary", "nearest"]):
         with Machine(core=0) as machine:
             routers = start(machine, binary, strategy)
-            change = ["--url", f"http://127.0.0.1:{routers[0][0]}", "cluster", "config", "set", f"read_from={read_from}"]
+            change = ["--url", f"http://127.0.0.1:{routers[0][0]}", "config", "set", f"read_from={read_from}"]
             subprocess.run([binary, *change], check=True, stdout=subprocess.DEVNULL)
             ratio = hit_ratio([port for _, port in routers], trace)
             print(f"| `{strategy}` | `{read_from}` | {ratio:.1%} | {local_share(routers[0][0]):.0%} |", flush=True)

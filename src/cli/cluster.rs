@@ -1,13 +1,11 @@
 //! Arguments of `ringhold cluster`.
 
-use ringhold_model::cluster::Field;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Subcommand};
 use ringhold_raft::StoreKind;
-use serde::Serialize;
 
-use super::{config::FieldCommand, parse};
+use super::parse;
 
 /// What can be done with a cluster.
 #[derive(Clone, Debug, Subcommand)]
@@ -20,9 +18,6 @@ pub(crate) enum ClusterCommand {
     Routers,
     /// Preview how much data a change would move; without options, show what is left to move
     Plan(ChangeArgs),
-    /// Apply several changes at once; without options, resume paused moves. Prefer `cluster drain`, `remove`, `weight` and `resume`, and `config set cluster.replication_factor=N`
-    #[command(hide = true)]
-    Apply(ApplyArgs),
     /// Pause moving replicas; lost replicas are still rebuilt
     Pause,
     /// Resume moving replicas
@@ -45,12 +40,6 @@ pub(crate) enum ClusterCommand {
     /// Turn maintenance mode on or off; while it is on, nodes may stop and return in any order
     #[command(subcommand)]
     Maintenance(MaintenanceCommand),
-    /// Show or change the replication settings. Prefer `config get cluster` and `config set cluster.FIELD=VALUE`
-    #[command(hide = true)]
-    Settings(SettingsArgs),
-    /// Show or change single configuration fields. Prefer `config`, which has the same subcommands
-    #[command(subcommand, hide = true)]
-    Config(FieldCommand),
     /// Save the configuration, namespaces and API keys, without items. Prefer `backup`, which saves both
     #[command(hide = true)]
     Backup {
@@ -62,9 +51,6 @@ pub(crate) enum ClusterCommand {
     Restore(RestoreArgs),
     /// Continue with one node after a majority of the voters is permanently lost
     Recover(RecoverArgs),
-    /// Set a namespace's quota and reservation; limits that are not given are removed. Prefer `config set quota.FIELD=VALUE`
-    #[command(hide = true)]
-    Quota(QuotaArgs),
     /// Compare the memory, hit ratio, load and quota of all namespaces, or remove one
     Namespaces(NamespacesArgs),
 }
@@ -93,7 +79,7 @@ pub(crate) struct StatusArgs {
     pub(crate) every: Duration,
 }
 
-/// What `cluster plan` looks at and `cluster apply` does.
+/// The change that `cluster plan` previews.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct ChangeArgs {
     /// Number of replicas of each range, 1 to 5
@@ -108,16 +94,6 @@ pub(crate) struct ChangeArgs {
     /// A node that will never return; may be repeated. Rejected if it holds the last replica of a range
     #[arg(long, value_name = "NODE")]
     pub(crate) remove: Vec<u64>,
-}
-
-/// `cluster apply`.
-#[derive(Args, Clone, Debug)]
-pub(crate) struct ApplyArgs {
-    #[command(flatten)]
-    pub(crate) change: ChangeArgs,
-    /// Wait until all replicas have moved, and show progress
-    #[arg(long)]
-    pub(crate) wait: bool,
 }
 
 /// `cluster drain`.
@@ -171,29 +147,6 @@ pub(crate) struct WeightArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Weight(pub(crate) Option<u32>);
 
-/// `cluster settings`; none given: they are shown.
-#[derive(Args, Clone, Debug, Serialize)]
-pub(crate) struct SettingsArgs {
-    /// Number of replicas of each range, 1 to 5
-    #[arg(long, value_name = "REPLICAS")]
-    pub(crate) replication_factor: Option<u8>,
-    /// Minimum number of in-sync replicas with which a range accepts writes, 1 to 5
-    #[arg(long, value_name = "REPLICAS")]
-    pub(crate) min_in_sync: Option<u8>,
-    /// Bytes per second that one node may send to fill new replicas, such as 64mb; 0 means no limit
-    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::FillBytesPerS))]
-    pub(crate) fill_bytes_per_s: Option<u64>,
-    /// How long a node may be down before its replicas are rebuilt elsewhere, as seconds or a duration such as 5m
-    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
-    pub(crate) rehome_after_s: Option<u32>,
-    /// Time until a range without any live replica is reset to empty, as seconds or a duration such as 1m
-    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
-    pub(crate) reset_after_s: Option<u32>,
-    /// How long a node that has been replaced may stay down before it is removed, as seconds or a duration such as 1h; 0 means never
-    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
-    pub(crate) remove_after_s: Option<u32>,
-}
-
 /// `cluster restore`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RestoreArgs {
@@ -219,35 +172,6 @@ pub(crate) struct RecoverArgs {
     /// Recover even though other nodes of the old cluster respond
     #[arg(long, requires = "yes")]
     pub(crate) force: bool,
-}
-
-/// `cluster quota`; a limit that is not given is removed, a reservation that is not given stays.
-#[derive(Args, Clone, Debug, Serialize)]
-pub(crate) struct QuotaArgs {
-    /// The namespace
-    #[arg(value_parser = parse::namespace)]
-    #[serde(skip)]
-    pub(crate) namespace: String,
-    /// Maximum size of all its items, as bytes or with a unit such as 1gb, replicas not counted
-    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::QuotaMemory))]
-    pub(crate) max_memory: Option<u64>,
-    /// Maximum number of its items
-    #[arg(long, value_name = "ITEMS")]
-    pub(crate) max_items: Option<u64>,
-    /// Maximum reads and writes of single keys per second
-    #[arg(long, value_name = "OPERATIONS")]
-    pub(crate) max_operations_per_second: Option<u64>,
-    /// Maximum size of a value, such as 64kb
-    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::QuotaValueSize))]
-    pub(crate) max_value_size: Option<u64>,
-    /// Memory that other namespaces cannot evict, such as 100mb, replicas not counted; 0: none [default: unchanged]
-    #[arg(long, value_name = "SIZE", value_parser = parse::size_of(Field::ReservedMemory))]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reserved_memory: Option<u64>,
-    /// Items that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]
-    #[arg(long, value_name = "ITEMS")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) reserved_items: Option<u64>,
 }
 
 /// `cluster namespaces`.

@@ -60,7 +60,7 @@ pub(crate) enum ConfigCommand {
     Schema,
 }
 
-/// The subcommands for single fields, which `cluster config` has too.
+/// The subcommands for single fields.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum FieldCommand {
     /// Show the configuration of a namespace and backend, its quota, the cluster's settings, or one field

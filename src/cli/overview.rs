@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn overlapping_commands_are_not_listed_and_name_the_one_to_use() {
         let listed = help("ringhold cluster --help");
-        for name in ["apply", "settings", "config", "quota", "backup", "restore"] {
+        for name in ["backup", "restore"] {
             assert!(
                 !listed.contains(&format!("\n  {name} ")) && !listed.contains(&format!("cluster {name}")),
                 "{listed}"

@@ -173,11 +173,6 @@ pub(super) fn ttl(text: &str) -> Result<u64, String> {
     text.parse().ok().or_else(|| units::parse_seconds(text)).ok_or_else(hint)
 }
 
-/// Like [`ttl`], for the fields that the API limits to 32 bits.
-pub(super) fn seconds(text: &str) -> Result<u32, String> {
-    u32::try_from(ttl(text)?).map_err(|_| format!("give at most {} seconds", u32::MAX))
-}
-
 /// Like [`ttl`], from one second to `MAX` seconds.
 pub(super) fn seconds_up_to<const MAX: u64>(text: &str) -> Result<u64, String> {
     Some(ttl(text)?).filter(|seconds| (1..=MAX).contains(seconds)).ok_or_else(|| format!("give 1 to {MAX} seconds"))
@@ -205,11 +200,6 @@ pub(super) fn days(text: &str) -> Result<u32, String> {
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let hint = || "give bytes, such as 1048576, or a size such as 64kb, 512mb or 1GiB".to_owned();
     text.parse().ok().or_else(|| units::parse_size(text)).ok_or_else(hint)
-}
-
-/// Returns a parser like [`size`] for a field of the configuration, which refuses a tiny size without a unit.
-pub(super) fn size_of(field: Field) -> impl Fn(&str) -> Result<u64, String> + Clone {
-    move |text| field.missing_unit(text).map_or_else(|| size(text), Err)
 }
 
 /// Like [`size`], but limited to the possible size of one value.

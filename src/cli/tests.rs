@@ -137,7 +137,7 @@ fn a_wrong_url_or_namespace_is_refused_with_a_hint() {
         ("ringhold --url https://a?b get k", "no query"),
         ("ringhold --url ftp://a get k", "http://localhost:8000"),
         ("ringhold -n a/b get k", "1 to 64 letters"),
-        ("ringhold cluster config set max_items", "name=value"),
+        ("ringhold config set max_items", "name=value"),
         ("ringhold cluster plan --weight 4", "node=weight"),
         ("ringhold cluster plan --weight 4=much", "node=weight"),
         ("ringhold cluster weight 4 much", "or default"),
@@ -205,16 +205,6 @@ fn a_time_to_live_is_seconds_or_a_time_with_units() {
 #[test]
 fn every_option_for_a_size_or_time_takes_units_and_plain_numbers_alike() {
     for (plain, with_units) in [
-        (
-            "cluster quota a --max-memory 1073741824 --max-value-size 65536",
-            "cluster quota a --max-memory 1GB --max-value-size 64KiB",
-        ),
-        ("cluster quota a --reserved-memory 2000000", "cluster quota a --reserved-memory 2m"),
-        ("cluster settings --fill-bytes-per-s 1048576", "cluster settings --fill-bytes-per-s 1mb"),
-        (
-            "cluster settings --rehome-after-s 300 --reset-after-s 60",
-            "cluster settings --rehome-after-s 5m --reset-after-s 1m",
-        ),
         ("cluster status --watch --every 0.5", "cluster status --watch --every 500ms"),
         ("bench --seconds 60 --value-size 4096", "bench --seconds 1m --value-size 4kb"),
         ("--timeout 120 stats --backend file", "--timeout 2m stats --backend File"),
@@ -224,9 +214,7 @@ fn every_option_for_a_size_or_time_takes_units_and_plain_numbers_alike() {
         let meaning = |line| format!("{:?}", parsed(&format!("ringhold {line}")));
         assert_eq!(meaning(plain), meaning(with_units));
     }
-    for line in
-        ["--timeout 2d stats", "bench --value-size 65mb", "certs renew --days 36h", "cluster quota a --max-memory 1h"]
-    {
+    for line in ["--timeout 2d stats", "bench --value-size 65mb", "certs renew --days 36h"] {
         assert_eq!(try_parsed(&format!("ringhold {line}")).unwrap_err().exit_code(), 2, "{line}");
     }
 }

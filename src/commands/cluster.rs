@@ -1,6 +1,6 @@
-//! The `cluster` command: status, membership changes, settings and namespaces.
+//! The `cluster` command: status, membership changes and namespaces.
 //!
-//! This file dispatches the subcommands and implements those for settings and maintenance. Reading order:
+//! This file dispatches the subcommands and implements those for maintenance. Reading order:
 //! this file → `status` → `plan` → `nodes` → `wait` → `scale_in` → `recovery` → `namespaces`.
 
 mod namespaces;
@@ -20,10 +20,9 @@ use reqwest::Method;
 use serde_json::json;
 
 use crate::{
-    cli::{ClusterCommand, DrainArgs, MaintenanceCommand, Output, RemoveArgs, SettingsArgs, WeightArgs},
-    client::{Client, Path, given},
+    cli::{ClusterCommand, DrainArgs, MaintenanceCommand, RemoveArgs, WeightArgs},
+    client::{Client, Path},
     failure::Failure,
-    output::{describe, print_line},
     units::span,
 };
 
@@ -33,7 +32,6 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
         ClusterCommand::Nodes => nodes::nodes(client).await,
         ClusterCommand::Routers => super::diagnostics::routers(client).await,
         ClusterCommand::Plan(change) => plan::plan(&change, client).await,
-        ClusterCommand::Apply(arguments) => plan::apply(&arguments, client).await,
         ClusterCommand::Pause => plan::moves("pause", client).await,
         ClusterCommand::Resume => plan::moves("resume", client).await,
         ClusterCommand::Cancel => plan::moves("cancel", client).await,
@@ -50,26 +48,10 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
         }
         ClusterCommand::SafeToStop { node } => nodes::safe_to_stop(node, client).await,
         ClusterCommand::Maintenance(command) => maintenance(command, client).await,
-        ClusterCommand::Settings(arguments) => settings(&arguments, client).await,
-        ClusterCommand::Config(command) => super::config::fields::run(command, client).await,
         ClusterCommand::Backup { file } => recovery::backup(&file, client).await,
         ClusterCommand::Restore(arguments) => recovery::restore(&arguments),
         ClusterCommand::Recover(arguments) => recovery::recover(&arguments).await,
-        ClusterCommand::Quota(arguments) => namespaces::quota(&arguments, client).await,
         ClusterCommand::Namespaces(arguments) => namespaces::namespaces(&arguments, client).await,
-    }
-}
-
-/// Shows the replication settings, or changes those that are given.
-async fn settings(arguments: &SettingsArgs, client: &Client) -> Result<(), Failure> {
-    let response = match given(json!(arguments)) {
-        none if none == "{}" => client.call(Method::GET, &status::path()).await?,
-        body => client.call_with(Method::PATCH, &Path::new("/api/cluster/settings"), body).await?,
-    };
-    response.warn_if_incomplete();
-    match client.output {
-        Output::Json => print_line(response.field("settings")?.get()),
-        Output::Table => print_line(&describe(&response.object("settings")?)),
     }
 }
 

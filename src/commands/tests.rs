@@ -235,11 +235,11 @@ fn a_missing_file_is_named() {
 #[test]
 fn the_configuration_is_patched_and_shown() {
     let response = (200, r#"{"success": true, "config": {"backend": "memory", "max_items": 5}}"#);
-    let (ended, seen) = Canned::responding(&[response]).run(&["cluster", "config", "set", "max_items=5"]);
+    let (ended, seen) = Canned::responding(&[response]).run(&["config", "set", "max_items=5"]);
     ended.unwrap();
     assert!(seen[0].starts_with("PATCH /api/cache/config ") && seen[0].ends_with(r#"{"max_items":5}"#), "{seen:?}");
 
-    let (ended, _) = Canned::responding(&[response]).run(&["cluster", "config", "get", "max_item"]);
+    let (ended, _) = Canned::responding(&[response]).run(&["config", "get", "max_item"]);
     assert_eq!(ended.unwrap_err().code(), 2);
 }
 
@@ -259,7 +259,7 @@ fn every_other_command_asks_its_endpoint() {
         (&["invalidate", "--tag", "a"], "POST /api/cache/invalidate "),
         (&["delete", "a"], "DELETE /api/cache/delete/a "),
         (&["cluster", "nodes"], "GET /api/cluster "),
-        (&["cluster", "config", "get"], "GET /api/cache/config "),
+        (&["config", "get"], "GET /api/cache/config "),
         (&["cluster", "namespaces"], "GET /api/namespaces?include_activity=true "),
         (&["cluster", "namespaces", "--remove", "shop"], "DELETE /api/namespaces/shop "),
         (&["audit", "--limit", "5"], "GET /api/audit?limit=5 "),
@@ -297,7 +297,6 @@ fn every_operator_command_asks_its_endpoint() {
         (&["cluster", "status"][..], STATUS, "GET /api/cluster ", ""),
         (&["cluster", "plan"], PLAN, "POST /api/cluster/plan ", "{}"),
         (&["cluster", "plan", "--drain", "3"], PLAN, "POST /api/cluster/plan ", r#"{"drain":[3]}"#),
-        (&["cluster", "apply", "--weight", "4=9"], PLAN, "POST /api/cluster/apply ", r#"{"weights":{"4":9}}"#),
         (&["cluster", "pause"], PLAN, "POST /api/cluster/pause ", ""),
         (&["cluster", "resume"], PLAN, "POST /api/cluster/resume ", ""),
         (&["cluster", "cancel"], PLAN, "POST /api/cluster/cancel ", ""),
@@ -307,13 +306,6 @@ fn every_operator_command_asks_its_endpoint() {
         (&["cluster", "weight", "3", "200"], PLAN, "PATCH /api/cluster/nodes/3 ", r#"{"weight":200}"#),
         (&["cluster", "weight", "3", "default"], PLAN, "PATCH /api/cluster/nodes/3 ", r#"{"weight":null}"#),
         (&["cluster", "safe-to-stop", "3"], safe, "GET /api/cluster/nodes/3/safe-to-stop ", ""),
-        (&["cluster", "settings"], STATUS, "GET /api/cluster ", ""),
-        (
-            &["cluster", "settings", "--min-in-sync", "2"],
-            STATUS,
-            "PATCH /api/cluster/settings ",
-            r#"{"min_in_sync":2}"#,
-        ),
     ] {
         for output in ["table", "json"] {
             let (ended, seen) = Canned::responding(&[(200, response)]).run(&[line, &["-o", output]].concat());
@@ -349,15 +341,10 @@ fn a_drain_is_waited_for_until_the_node_holds_nothing() {
 }
 
 #[test]
-fn a_change_is_waited_for_until_the_plan_is_reached_but_not_while_moves_are_paused() {
+fn a_drain_is_not_waited_for_while_moves_are_paused() {
     use super::cluster::samples::{PLAN, STATUS};
-    let reached = STATUS.replace(r#""is_reached": false"#, r#""is_reached": true"#);
-    let responses = [(200, PLAN), (200, STATUS), (200, reached.as_str())];
-    let (ended, seen) = Canned::responding(&responses).run(&["cluster", "apply", "--wait"]);
-    ended.unwrap();
-    assert_eq!(seen.len(), 3);
     let paused = STATUS.replace(r#""moves_paused": false"#, r#""moves_paused": true"#);
-    let (ended, _) = Canned::responding(&[(200, PLAN), (200, &paused)]).run(&["cluster", "apply", "--wait"]);
+    let (ended, _) = Canned::responding(&[(200, PLAN), (200, &paused)]).run(&["cluster", "drain", "2", "--wait"]);
     assert!(message(ended).contains("moves are paused"));
 }
 
@@ -393,12 +380,6 @@ fn an_api_key_is_found_by_its_name_unless_that_is_ambiguous() {
     let revoke = |name| Canned::responding(&[(200, keys)]).run(&["apikeys", "revoke", name]).0;
     assert!(message(revoke("job")).ends_with("b1, b2"));
     assert_eq!(revoke("blog").unwrap_err().code(), 3);
-}
-
-#[test]
-fn a_quota_is_set_through_a_router_that_cannot_report_it() {
-    let (ended, seen) = Canned::responding(&[(405, "{}"), (200, "{}")]).run(&["cluster", "quota", "shop"]);
-    assert!(ended.is_ok() && seen[1].starts_with("PUT /api/namespaces/shop/quota "), "{seen:?}");
 }
 
 #[test]

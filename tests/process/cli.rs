@@ -10,7 +10,7 @@ use std::{
     process::{Output, Stdio},
 };
 
-use ringhold_harness::process::command;
+use ringhold_harness::{process::command, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -91,7 +91,7 @@ async fn every_command_works_against_a_running_cluster() {
     files::copies(&cli);
     removal(&cli);
     administration(&cli);
-    operations(&cli);
+    operations(&cli).await;
     failures(&cli);
 }
 
@@ -238,12 +238,12 @@ fn administration(cli: &Cli<'_>) {
     assert_eq!(cli.json(&["cluster", "nodes"]).as_array().map(Vec::len), Some(3));
     assert!(cli.ok(&["cluster", "status"]).contains("leader"));
     assert!(cli.ok(&["cluster", "nodes"]).contains("active"));
-    let changed = cli.json(&["cluster", "config", "set", "max_items=4321", "default_ttl=55"]);
+    let changed = cli.json(&["config", "set", "max_items=4321", "default_ttl=55"]);
     assert_eq!(changed["config"]["max_items"], 4321, "{changed}");
-    assert_eq!(cli.ok(&["cluster", "config", "get", "max_items"]), "4321\n");
-    assert_eq!(cli.ok(&["cluster", "config", "set", "default_backend=file"]).trim(), "default_backend  file");
-    assert!(cli.ok(&["cluster", "config", "set", "default_backend=memory", "max_items=4321"]).contains("max_items"));
-    let config = cli.json(&["cluster", "config", "get"]);
+    assert_eq!(cli.ok(&["config", "get", "max_items"]), "4321\n");
+    assert_eq!(cli.ok(&["config", "set", "default_backend=file"]).trim(), "default_backend  file");
+    assert!(cli.ok(&["config", "set", "default_backend=memory", "max_items=4321"]).contains("max_items"));
+    let config = cli.json(&["config", "get"]);
     assert_eq!(config["config"]["default_ttl"], 55, "{config}");
     assert_eq!(cli.json(&["stats"])["statistics"]["max_items"], 3 * 4321, "each node acts by it");
     assert!(cli.ok(&["cluster", "namespaces"]).contains("shop"));
@@ -253,10 +253,11 @@ fn administration(cli: &Cli<'_>) {
     cli.fails(3, &["-n", "shop", "get", "greeting"]);
 }
 
-fn operations(cli: &Cli<'_>) {
-    assert_eq!(cli.json(&["cluster", "settings"])["replication_factor"], 2);
-    assert_eq!(cli.json(&["cluster", "settings", "--rehome-after-s", "90"])["rehome_after_s"], 90);
-    cli.ok(&["cluster", "apply", "--wait"]);
+async fn operations(cli: &Cli<'_>) {
+    cli.ok(&["config", "set", "cluster.rehome_after_s=90"]);
+    let settings = cli.json(&["config", "get", "cluster"]);
+    assert_eq!([&settings["replication_factor"], &settings["rehome_after_s"]], [2, 90]);
+    until_reached(cli).await;
     // The cluster's version is not compared, because nodes that have written rows renew their start tokens at any time.
     let placement = || {
         let status = cli.json(&["cluster", "status"]);
@@ -277,17 +278,28 @@ fn operations(cli: &Cli<'_>) {
     cli.ok(&["cluster", "pause"]);
     assert!(cli.ok(&["cluster", "plan"]).contains("PAUSED"));
     cli.ok(&["cluster", "resume"]);
-    assert!(cli.ok(&["cluster", "apply", "--wait"]).ends_with("all replicas are where they should be\n"));
+    until_reached(cli).await;
 
-    assert!(cli.ok(&["cluster", "apply", "--replication-factor", "1", "--wait"]).contains("replicas to drop"));
+    assert!(cli.ok(&["cluster", "plan", "--replication-factor", "1"]).contains("replicas to drop"));
+    cli.ok(&["config", "set", "cluster.replication_factor=1"]);
+    until_reached(cli).await;
     let said = cli.fails(1, &["cluster", "safe-to-stop", "2"]);
     assert!(said.contains("should not be stopped") && said.contains("would be lost"), "{said}");
     assert!(cli.fails(1, &["cluster", "remove", "2"]).contains("only replica"));
     for missing in [&["cluster", "safe-to-stop", "9"][..], &["cluster", "drain", "9"], &["cluster", "remove", "9"]] {
         assert!(cli.fails(3, missing).contains("no node 9"), "{missing:?}");
     }
-    assert!(cli.fails(1, &["cluster", "settings", "--min-in-sync", "2"]).contains("min_in_sync"));
-    cli.ok(&["cluster", "apply", "--replication-factor", "2", "--wait"]);
+    assert!(cli.fails(1, &["config", "set", "cluster.min_in_sync=2"]).contains("min_in_sync"));
+    cli.ok(&["config", "set", "cluster.replication_factor=2"]);
+    until_reached(cli).await;
+}
+
+async fn until_reached(cli: &Cli<'_>) {
+    wait::slowly_until("all replicas to be where the plan puts them", async || {
+        let status = cli.json(&["cluster", "status"]);
+        (status["plan"]["is_current"] == true && status["plan"]["is_reached"] == true).then_some(())
+    })
+    .await;
 }
 
 fn failures(cli: &Cli<'_>) {
@@ -301,7 +313,7 @@ fn failures(cli: &Cli<'_>) {
         &["set", "k", "v", "--ttl=-1"],
         &["keys", "--limit", "x"],
         &["-n", "no such/name", "keys"],
-        &["cluster", "config", "set", "nonsense=1"],
+        &["config", "set", "nonsense=1"],
         &["set", "k", "v", "--metadata", "[]"],
         &["keys", "-o", "yaml"],
     ] {
@@ -311,7 +323,7 @@ fn failures(cli: &Cli<'_>) {
         &["set", "k", "v", "--type", "number"][..],
         &["set", "k", "v", "--backend", "redis"],
         &["keys", "--limit", "1001"],
-        &["cluster", "config", "set", "max_items=many"],
+        &["config", "set", "max_items=many"],
     ] {
         let said = cli.fails(1, refused);
         assert!(said.contains("422"), "{refused:?}: {said}");
@@ -348,8 +360,8 @@ fn help_is_there_for_every_command_with_examples_and_exit_codes() {
     let mut pages: Vec<Vec<&str>> = commands.iter().map(|name| vec![*name]).collect();
     let cluster = cli.ok(&["cluster", "--help"]);
     pages.extend(commands_in(&cluster).filter(|command| *command != "help").map(|name| vec!["cluster", name]));
-    pages.push(vec!["cluster", "config", "get"]);
-    pages.push(vec!["cluster", "config", "set"]);
+    pages.push(vec!["config", "get"]);
+    pages.push(vec!["config", "set"]);
     for page in pages {
         let text = cli.ok(&[&page[..], &["--help"]].concat());
         for part in ["Usage: ringhold", "EXAMPLES:", "EXIT CODES:"] {

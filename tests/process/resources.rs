@@ -83,7 +83,7 @@ async fn doctor_notes_a_stop_timeout_that_is_too_short_and_systemd_is_told_the_t
     fleet.members[0].environment.push(("NOTIFY_SOCKET".into(), path.display().to_string()));
     let mut fleet = start(fleet).await;
     assert!(!fleet.doctor().1.contains("RINGHOLD_STOP_TIMEOUT"));
-    let mut slow_fills = command(fleet.folder(), &["cluster", "settings", "--fill-bytes-per-s", "1MiB"]);
+    let mut slow_fills = command(fleet.folder(), &["config", "set", "cluster.fill_bytes_per_s=1MiB"]);
     assert!(slow_fills.env("RINGHOLD_URL", fleet.api().base()).output().unwrap().status.success());
     wait::until("a note that does not fail doctor", async || {
         let (is_ok, told) = fleet.doctor();

@@ -1,17 +1,15 @@
-//! `cluster namespaces` and `cluster quota`.
+//! `cluster namespaces`.
 
 use reqwest::Method;
 use ringhold_model::cluster::Section;
-use serde_json::{Value, json};
 
 use crate::{
-    cli::{NamespacesArgs, QuotaArgs},
+    cli::NamespacesArgs,
     client::{Client, Path},
     failure::Failure,
     fields::Fields,
     figures::{for_people, is_for_people},
     output::{cell, escaped, list, table},
-    terminal::print_note,
 };
 
 /// The figures by which a terminal compares the namespaces, each with its heading.
@@ -24,34 +22,6 @@ const FIGURES: &[(&str, &str)] = &[
     ("evictions_per_second", "evictions/s"),
     ("node_cpu_percent", "node cpu"),
 ];
-
-pub(super) async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/namespaces").namespace(&arguments.namespace).segment("quota");
-    // Routers before release 0.3.0 cannot report a quota, which must not keep it from being set.
-    let before = client.call(Method::GET, &path).await.ok();
-    let response = client.call_with(Method::PUT, &path, json!(arguments).to_string()).await?;
-    let old = before.as_ref().and_then(|before| before.object("quota").ok()).unwrap_or_default();
-    if let Some(note) = removal_note(arguments, &old) {
-        print_note(&note);
-    }
-    client.show_all(&response)
-}
-
-/// Names the limits of the `old` quota that were removed because they were not given.
-fn removal_note(arguments: &QuotaArgs, old: &Fields<'_>) -> Option<String> {
-    let sent = json!(arguments);
-    let removed = Section::Quota.fields().filter(|field| sent.get(field.name()).is_some_and(Value::is_null));
-    let pairs = removed
-        .filter_map(|field| Some(format!("{}={}", field.qualified_name(), field.text(old.number(field.name())?))));
-    let pairs = pairs.collect::<Vec<_>>().join(" ");
-    (!pairs.is_empty()).then(|| {
-        format!(
-            "warning: the limits that were not given are removed. To restore them, run `ringhold -n {} config set {pairs}`, \
-             which changes only what it names",
-            arguments.namespace
-        )
-    })
-}
 
 pub(super) async fn namespaces(arguments: &NamespacesArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/namespaces");
@@ -95,28 +65,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quota_sends_only_the_reservations_that_were_given() {
-        let arguments = QuotaArgs {
-            namespace: "shop".into(),
-            max_memory: None,
-            max_items: None,
-            max_operations_per_second: None,
-            max_value_size: None,
-            reserved_memory: None,
-            reserved_items: Some(0),
-        };
-        let body = json!(arguments);
-        assert_eq!((body.get("reserved_memory"), &body["reserved_items"]), (None, &json!(0)), "null would remove one");
-    }
-
-    #[test]
     fn a_terminal_gets_units_and_one_column_for_the_quota() {
         let rows = r#"[{"name": "shop", "total_items": 1200, "total_memory_usage": 2048, "quota": {"max_memory": 1024, "max_items": null},
             "activity": {"hit_rate": 90.25, "recent_hit_rate": 50.0, "ops_per_second": 7.0, "evictions_per_second": 0.0, "node_cpu_percent": 1.5}},
-            {"name": "old", "total_items": 0, "total_memory_usage": 0, "quota": {}}]"#;
+            {"name": "new", "total_items": 0, "total_memory_usage": 0, "quota": {}}]"#;
         let text = comparison(&serde_json::from_str::<Vec<_>>(rows).unwrap());
         let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
         assert_eq!(lines[1], "shop 1,200 2.0 KiB 90.2 % 50.0 % 7 0 1.5 % max_memory=1KiB");
-        assert!(lines[2].ends_with("- - - - -"), "an older router reports no activity: {text}");
+        assert!(lines[2].ends_with("- - - - -"), "a missing figure is a dash: {text}");
     }
 }

@@ -1,16 +1,13 @@
-//! The `cluster plan`, `apply`, `pause`, `resume` and `cancel` commands.
+//! The `cluster plan`, `pause`, `resume` and `cancel` commands.
 
 use std::fmt::Write;
 
 use reqwest::Method;
 use serde_json::{Map, json};
 
-use super::{
-    responses::{self, Plan, Planned},
-    wait,
-};
+use super::responses::{self, Plan, Planned};
 use crate::{
-    cli::{ApplyArgs, ChangeArgs},
+    cli::ChangeArgs,
     client::{ApiResponse, Client, Path, given},
     failure::Failure,
     output::{escaped, table},
@@ -19,12 +16,6 @@ use crate::{
 
 pub(super) async fn plan(change: &ChangeArgs, client: &Client) -> Result<(), Failure> {
     show(&client.call_with(Method::POST, &Path::new("/api/cluster/plan"), body(change)).await?, client)
-}
-
-pub(super) async fn apply(arguments: &ApplyArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/cluster/apply");
-    show(&client.call_with(Method::POST, &path, body(&arguments.change)).await?, client)?;
-    if arguments.wait { wait::until_reached(client).await } else { Ok(()) }
 }
 
 /// Pauses, resumes or cancels moves.

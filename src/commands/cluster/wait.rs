@@ -12,15 +12,6 @@ use crate::{client::Client, commands::progress::bar, failure::Failure, output::p
 /// The interval between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) async fn until_reached(client: &Client) -> Result<(), Failure> {
-    until(client, |status| {
-        let is_done = status.plan.is_current && status.plan.is_reached;
-        Step::of(is_done, status, String::new())
-    })
-    .await?;
-    print_line("all replicas are where they should be")
-}
-
 pub(super) async fn until_empty(node: u64, client: &Client) -> Result<(), Failure> {
     until(client, |status| {
         let Some(row) = status.nodes.iter().find(|row| row.id == node) else { return Ok(Step::Done) };

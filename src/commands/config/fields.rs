@@ -24,7 +24,7 @@ use crate::{
     units::{parse_seconds, parse_size},
 };
 
-pub(in crate::commands) async fn run(command: FieldCommand, client: &Client) -> Result<(), Failure> {
+pub(super) async fn run(command: FieldCommand, client: &Client) -> Result<(), Failure> {
     match command {
         FieldCommand::Get { field, target } => get(field.as_deref(), target.backend.as_deref(), client).await,
         FieldCommand::Set { fields, target } => set(&resolved(&fields)?, target.backend.as_deref(), client).await,

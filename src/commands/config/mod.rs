@@ -1,7 +1,7 @@
 //! The `config` command. This file dispatches the subcommands and implements `export`.
 
 mod change;
-pub(super) mod fields;
+mod fields;
 mod history;
 mod names;
 mod sections;

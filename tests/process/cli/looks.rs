@@ -24,9 +24,9 @@ pub(super) async fn doctor(cli: &Cli<'_>) {
     }
 
     fs::write(cli.folder.join("wrong.env"), "CACHE_MAX_ITEMS=many\n").expect("written");
-    cli.ok(&["cluster", "config", "set", "max_memory=1125899906842624"]);
+    cli.ok(&["config", "set", "max_memory=1125899906842624"]);
     let output = cli.run(&["-o", "json", "doctor", &router_of_old(), "http://127.0.0.1:1", "--env-file", "wrong.env"]);
-    cli.ok(&["cluster", "config", "set", "max_memory=104857600"]);
+    cli.ok(&["config", "set", "max_memory=104857600"]);
     assert_eq!(output.status.code(), Some(1));
     let told: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let changes: Vec<_> =

@@ -108,7 +108,7 @@ async fn namespaces_whose_names_are_dots_are_restored_and_removed() {
         fill(&source.api().in_namespace(name), 3).await;
     }
     set_quota(&source.api(), "~.", json!({"max_items": 7})).await;
-    shell.run(&source.api(), "cluster quota .. --max-items 7", 0).await;
+    shell.run(&source.api(), "-n .. config set quota.max_items=7", 0).await;
     shell.run(&source.api(), "backup all", 0).await;
     shell.run(&target.api(), "restore all", 0).await;
     for name in [".", ".."] {
@@ -176,7 +176,7 @@ async fn remove_after_s_is_restored_and_pruned_to_the_default_of_a_new_cluster()
     let api = cluster.api();
     let seconds = async || api.get("/api/cluster/settings").await.ok()["settings"]["remove_after_s"].clone();
     shell.run(&api, "backup default", 0).await;
-    shell.run(&api, "cluster settings --remove-after-s 0", 0).await;
+    shell.run(&api, "config set cluster.remove_after_s=0", 0).await;
     shell.run(&api, "backup off", 0).await;
     for (backup, expected) in [("default", 3_600), ("off", 0)] {
         shell.run(&api, "config set cluster.remove_after_s=5m", 0).await;

@@ -123,9 +123,7 @@ async fn every_way_that_names_no_backend_covers_those_without_a_value_of_their_o
 async fn a_tiny_size_needs_its_unit_and_stays_exportable() {
     let (cluster, shell) = (one_node().await, Shell::new());
     let api = cluster.api();
-    for command in
-        ["config set max_memory=512", "config set quota.max_memory=512", "cluster quota shop --max-memory 512"]
-    {
+    for command in ["config set max_memory=512", "config set quota.max_memory=512"] {
         assert_says(&shell.run(&api, command, 2).await, &["512MiB", "512B"]);
     }
     apply(&api, "namespaces: {default: {max_memory: 512}}").await.refused(422, "validation_error");

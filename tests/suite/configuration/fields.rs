@@ -64,13 +64,3 @@ async fn a_refused_field_changes_none() {
     shell.run(&api, "config unset cluster", 2).await;
     assert_eq!(revisions(&api).await, before);
 }
-
-#[tokio::test]
-async fn cluster_quota_says_which_limits_it_removed() {
-    let (cluster, shell) = (one_node().await, Shell::new());
-    let api = cluster.api();
-    let first = shell.run(&api, "cluster quota shop --max-memory 64mb --max-items 9 --reserved-items 5", 0).await;
-    assert!(!first.contains("removed"), "{first}");
-    let second = shell.run(&api, "cluster quota shop --max-items 10", 0).await;
-    assert_says(&second, &["`ringhold -n shop config set quota.max_memory=64MiB`"]);
-}

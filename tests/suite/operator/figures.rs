@@ -59,18 +59,18 @@ async fn stats_say_how_many_items_fit_with_their_replicas() {
         assert_eq!(ran.code, Some(0), "{line}: {ran:?}");
         ran.text
     };
-    ringhold("cluster config set max_items=500");
+    ringhold("config set max_items=500");
     let by_count = assert_estimate_holds(&api).await;
     assert!((686..=735).contains(&by_count), "three nodes with two replicas of each item: {by_count}");
     let shown = ringhold("stats");
     assert!(shown.contains(&format!("about {by_count} items fit")) && shown.contains("2 replicas"), "{shown}");
 
-    ringhold("cluster config set max_items=0 max_memory=48kb");
+    ringhold("config set max_items=0 max_memory=48kb");
     assert!(assert_estimate_holds(&api).await < by_count);
 
-    ringhold("cluster config set max_memory=0");
+    ringhold("config set max_memory=0");
     assert_eq!(stats(&api).await["capacity"], json!({"items": null, "memory": null, "replicas": 2}));
-    ringhold("cluster quota shop --max-items 40 --max-memory 1GB");
+    ringhold("-n shop config set quota.max_items=40 quota.max_memory=1GB");
     assert_eq!(
         stats(&api.in_namespace("shop")).await["capacity"],
         json!({"items": 40, "memory": 1 << 30, "replicas": 2})

@@ -21,7 +21,7 @@ pub(in crate::commands) const STATUS: &str = r#"{"success": true, "cluster": "5d
      "rehome_after_s": 60, "reset_after_s": 30},
     "coverage": {"nodes": 2, "nodes_total": 2, "ranges": 8, "ranges_total": 8}, "complete": true}"#;
 
-/// A sample response to `cluster plan`, `cluster apply` and the commands that change a node.
+/// A sample response to `cluster plan` and the commands that change a node.
 pub(in crate::commands) const PLAN: &str = r#"{"success": true, "message": "What the change would move; nothing was changed",
     "node": {"id": 1, "membership": "leaving"}, "plan": {"is_reached": false, "is_paused": false,
     "zone_rule_relaxed": false, "ranges": 3, "keys": 1480, "bytes": 592000, "seconds_at_least": 2,
