@@ -1,114 +1,16 @@
-//! Decodes text in the encodings that editors and shells produce: Windows puts a byte order mark before UTF-8, and
-//! PowerShell writes UTF-16.
+//! Decodes text as editors and shells save it: UTF-8, or whichever of UTF-8 and UTF-16 a byte order mark announces.
 //!
 //! All code that reads user-written files or request bodies uses this module, so that it accepts the same encodings
 //! everywhere.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, fmt};
 
+use encoding_rs::{DecoderResult, UTF_8};
 use thiserror::Error;
 
-/// The number of leading bytes that are needed to detect the encoding.
-const DETECTION_BYTES: usize = 4;
-/// The byte that the decoder outputs for invalid UTF-16. This byte never occurs in valid UTF-8, so the code that parses
-/// the output reports an error at that position.
+/// The byte that a [`Decoder`] outputs for invalid input. It never occurs in valid UTF-8, so the code that parses the
+/// output reports an error at that position.
 const INVALID_BYTE: u8 = 0xff;
-
-/// A text encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Encoding {
-    /// UTF-8, which is also assumed if nothing indicates UTF-16.
-    Utf8,
-    /// Little-endian UTF-16.
-    Utf16Le,
-    /// Big-endian UTF-16.
-    Utf16Be,
-}
-
-impl Encoding {
-    /// Detects the encoding of a text that starts with `bytes`, and returns it with the length of its byte order mark.
-    ///
-    /// UTF-16 without a mark is recognized by the zero bytes in its first two characters, which are ASCII in all
-    /// supported formats.
-    pub fn of(bytes: &[u8]) -> (Self, usize) {
-        match bytes {
-            [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
-            [0xff, 0xfe, ..] => (Self::Utf16Le, 2),
-            [0xfe, 0xff, ..] => (Self::Utf16Be, 2),
-            [1..=255, 0, 1..=255, 0, ..] => (Self::Utf16Le, 0),
-            [0, 1..=255, 0, 1..=255, ..] => (Self::Utf16Be, 0),
-            _ => (Self::Utf8, 0),
-        }
-    }
-}
-
-/// A streaming converter to UTF-8 that removes the byte order mark. UTF-8 input is passed through without validation.
-#[derive(Debug, Default)]
-pub struct Decoder {
-    encoding: Option<Encoding>,
-    /// Buffered input: the first bytes until the encoding is known, and later an incomplete character.
-    buffered: Vec<u8>,
-}
-
-impl Decoder {
-    /// Converts the next chunk of input.
-    pub fn decode<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
-        if let Some(Encoding::Utf8) = self.encoding {
-            return Cow::Borrowed(bytes);
-        }
-        if self.encoding.is_none() && self.buffered.is_empty() && bytes.len() >= DETECTION_BYTES {
-            let (encoding, mark) = Encoding::of(bytes);
-            self.encoding = Some(encoding);
-            return if encoding == Encoding::Utf8 {
-                Cow::Borrowed(&bytes[mark..])
-            } else {
-                self.decode(&bytes[mark..])
-            };
-        }
-        self.buffered.extend_from_slice(bytes);
-        Cow::Owned(if self.buffered.len() >= DETECTION_BYTES || self.encoding.is_some() {
-            self.take(false)
-        } else {
-            Vec::new()
-        })
-    }
-
-    /// Converts the remaining buffered bytes at the end of the input.
-    pub fn end(&mut self) -> Vec<u8> {
-        self.take(true)
-    }
-
-    fn take(&mut self, is_end: bool) -> Vec<u8> {
-        let mut bytes = std::mem::take(&mut self.buffered);
-        let encoding = *self.encoding.get_or_insert_with(|| {
-            let (encoding, mark) = Encoding::of(&bytes);
-            bytes.drain(..mark);
-            encoding
-        });
-        let unit = match encoding {
-            Encoding::Utf8 => return bytes,
-            Encoding::Utf16Le => u16::from_le_bytes,
-            Encoding::Utf16Be => u16::from_be_bytes,
-        };
-        let mut units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        // Keep a trailing high surrogate in the buffer, because the next chunk may complete it.
-        if !is_end && units.last().is_some_and(|last| (0xd800..0xdc00).contains(last)) {
-            units.pop();
-        }
-        let mut text = Vec::with_capacity(bytes.len());
-        for found in char::decode_utf16(units.iter().copied()) {
-            match found {
-                Ok(letter) => text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(INVALID_BYTE),
-            }
-        }
-        self.buffered = bytes.split_off(units.len() * 2);
-        if is_end && !self.buffered.is_empty() {
-            text.push(INVALID_BYTE);
-        }
-        text
-    }
-}
 
 /// The reason why bytes cannot be decoded as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -119,29 +21,86 @@ pub enum NotText {
         /// The number of the first invalid line, starting at 1.
         line: usize,
     },
+    /// The input is UTF-16, but does not say so.
+    #[error("it is UTF-16 without a byte order mark: save the file as UTF-8")]
+    UnmarkedUtf16,
     /// The input is compressed with gzip.
     #[error("it is compressed: unpack it first, for example with gunzip")]
     Compressed,
 }
 
-/// Decodes a complete UTF-8 or UTF-16 text, and removes its byte order mark.
+/// Decodes a complete text, and removes its byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
-    if is_compressed(bytes) {
-        return Err(NotText::Compressed);
+    match UTF_8.decode(bytes) {
+        _ if is_compressed(bytes) => Err(NotText::Compressed),
+        _ if Encoding::of(bytes).0 == Encoding::UnmarkedUtf16 => Err(NotText::UnmarkedUtf16),
+        (text, _, false) => Ok(text),
+        (text, _, true) => {
+            let valid = text.split(char::REPLACEMENT_CHARACTER).next().unwrap_or_default();
+            Err(NotText::Encoding { line: 1 + valid.matches('\n').count() })
+        }
     }
-    let mut decoder = Decoder::default();
-    let mut text = decoder.decode(bytes);
-    let rest = decoder.end();
-    if !rest.is_empty() {
-        text.to_mut().extend_from_slice(&rest);
+}
+
+/// A streaming converter to UTF-8 that removes the byte order mark.
+pub struct Decoder(encoding_rs::Decoder);
+
+impl Decoder {
+    /// Converts the next chunk of input.
+    pub fn decode(&mut self, bytes: &[u8]) -> Vec<u8> {
+        self.convert(bytes, false)
     }
-    let line_of = |text: &[u8], fault: std::str::Utf8Error| NotText::Encoding {
-        line: 1 + memchr::memchr_iter(b'\n', &text[..fault.valid_up_to()]).count(),
-    };
-    match text {
-        Cow::Borrowed(text) => std::str::from_utf8(text).map(Cow::Borrowed).map_err(|fault| line_of(text, fault)),
-        Cow::Owned(text) => {
-            String::from_utf8(text).map(Cow::Owned).map_err(|fault| line_of(fault.as_bytes(), fault.utf8_error()))
+
+    /// Converts what is left at the end of the input. Nothing may be decoded after it.
+    pub fn end(&mut self) -> Vec<u8> {
+        self.convert(&[], true)
+    }
+
+    fn convert(&mut self, mut bytes: &[u8], is_last: bool) -> Vec<u8> {
+        let (mut text, mut buffer) = (Vec::with_capacity(bytes.len()), [0; 4_096]);
+        loop {
+            let (result, read, written) = self.0.decode_to_utf8_without_replacement(bytes, &mut buffer, is_last);
+            text.extend_from_slice(&buffer[..written]);
+            bytes = &bytes[read..];
+            match result {
+                DecoderResult::InputEmpty => return text,
+                DecoderResult::OutputFull => {}
+                DecoderResult::Malformed(..) => text.push(INVALID_BYTE),
+            }
+        }
+    }
+}
+
+impl Default for Decoder {
+    fn default() -> Self {
+        Self(UTF_8.new_decoder())
+    }
+}
+
+impl fmt::Debug for Decoder {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_tuple("Decoder").field(&self.0.encoding()).finish()
+    }
+}
+
+/// The encoding that the first bytes of a text suggest. It only serves to name the cause of a refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Encoding {
+    /// UTF-8, which is also assumed if nothing indicates UTF-16.
+    Utf8,
+    /// UTF-16 with a byte order mark.
+    Utf16,
+    /// UTF-16 without one. Its zero bytes are valid UTF-8, so decoding alone would not refuse it.
+    UnmarkedUtf16,
+}
+
+impl Encoding {
+    /// Returns the encoding of a text that starts with `bytes`, and the length of its byte order mark.
+    pub fn of(bytes: &[u8]) -> (Self, usize) {
+        match (encoding_rs::Encoding::for_bom(bytes), bytes) {
+            (Some((marked, length)), _) => (if marked == UTF_8 { Self::Utf8 } else { Self::Utf16 }, length),
+            (None, [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..]) => (Self::UnmarkedUtf16, 0),
+            (None, _) => (Self::Utf8, 0),
         }
     }
 }
@@ -175,18 +134,9 @@ mod tests {
 
     /// Returns `text` in every supported encoding.
     fn saved(text: &str) -> Vec<Vec<u8>> {
-        let units = |bytes: fn(u16) -> [u8; 2], mark: bool| {
-            let mark = mark.then_some(0xfeff);
-            mark.into_iter().chain(text.encode_utf16()).flat_map(bytes).collect::<Vec<u8>>()
-        };
-        vec![
-            text.as_bytes().to_vec(),
-            [b"\xef\xbb\xbf", text.as_bytes()].concat(),
-            units(u16::to_le_bytes, true),
-            units(u16::to_be_bytes, true),
-            units(u16::to_le_bytes, false),
-            units(u16::to_be_bytes, false),
-        ]
+        let marked = format!("\u{feff}{text}");
+        let units = |bytes: fn(u16) -> [u8; 2]| marked.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        vec![text.into(), marked.clone().into(), units(u16::to_le_bytes), units(u16::to_be_bytes)]
     }
 
     #[test]
@@ -235,6 +185,21 @@ mod tests {
         assert_eq!(decode(b"\xff\xfea\0\0\xd8"), Err(NotText::Encoding { line: 1 }), "half a pair");
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Encoding { line: 1 }), "half a unit");
         assert_eq!(decode(b"\x1f\x8b\x08"), Err(NotText::Compressed));
+    }
+
+    #[test]
+    fn utf_16_without_a_mark_is_refused() {
+        for bytes in [b"a\0=\0", b"\0a\0="] {
+            assert_eq!(decode(bytes), Err(NotText::UnmarkedUtf16));
+        }
+    }
+
+    #[test]
+    fn damage_in_a_stream_stays_invalid_and_spares_the_rest() {
+        let long = "a".repeat(10_000);
+        let mut decoder = Decoder::default();
+        let text = [decoder.decode(&[b"\xfc", long.as_bytes(), b"\xc3"].concat()), decoder.end()].concat();
+        assert_eq!(text, [&[INVALID_BYTE], long.as_bytes(), &[INVALID_BYTE]].concat());
     }
 
     #[test]

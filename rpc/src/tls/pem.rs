@@ -1,8 +1,6 @@
-//! A tolerant reader of PEM files. It accepts a byte order mark, UTF-16, indentation, and line breaks that were lost or
-//! escaped in an environment variable or a web form.
+//! Reads PEM files, which may have a byte order mark.
 //!
-//! A library's error message may quote the file, which may be a private key. So the errors here contain nothing from
-//! the file except the labels of its sections.
+//! The parser's error messages may quote the file, which may be a private key. So the errors here are fixed texts.
 
 use std::{fs, io, path::Path};
 
@@ -10,18 +8,18 @@ use ringhold_model::text::{self, NotText};
 use thiserror::Error;
 use tokio_rustls::rustls::{
     RootCertStore,
-    pki_types::{CertificateDer, PrivateKeyDer, pem, pem::PemObject},
+    pki_types::{
+        CertificateDer, PrivateKeyDer,
+        pem::{PemObject, SectionKind},
+    },
 };
 
 use super::files::Fault;
 
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
-/// The longest section label that is accepted, in bytes. Longer text might be key material, and must not appear in an
-/// error.
-const LABEL_BYTES_MAX: usize = 40;
-/// The length of a base64 line in PEM (RFC 7468, section 2).
-const LINE_BYTES: usize = 64;
+/// The word in the label or in the header of an encrypted key.
+const ENCRYPTED: &str = "ENCRYPTED";
 /// The ASN.1 `SEQUENCE` tag. DER and PKCS #12 files begin with it, followed by a multi-byte length.
 const SEQUENCE: u8 = 0x30;
 
@@ -52,38 +50,38 @@ pub enum Unfit {
     /// The file is text, but has no PEM section.
     #[error("is not PEM: it has no line such as -----BEGIN CERTIFICATE-----")]
     NotPem,
+    /// A section does not begin on a line of its own, so the parser would skip or misread it.
+    #[error(
+        "has a -----BEGIN line that is indented or joined with other text; give each such line, and each -----END line, a line of its own"
+    )]
+    Layout,
     /// A section has no end line, or its content is not valid base64.
-    #[error("is damaged: its section {0} is cut or changed")]
-    Damaged(String),
+    #[error("is damaged: one of its sections is cut or changed")]
+    Damaged,
     /// The private key is encrypted with a passphrase.
     #[error(
         "holds an encrypted private key; `openssl pkey -in FILE -out NEW_FILE` asks for its passphrase and decrypts it"
     )]
     Encrypted,
     /// The file has no section of the expected kind.
-    #[error("holds {found} and no {wanted}; are the files swapped?")]
-    Missing {
-        /// The labels of the sections in the file.
-        found: String,
-        /// The kind of section that was expected.
-        wanted: &'static str,
-    },
+    #[error("holds no {0}; are the files swapped?")]
+    Missing(&'static str),
 }
 
 impl PemFile<'_> {
     /// Reads the file's certificates. Fails if there is none.
     pub fn certificates(self) -> Result<Vec<CertificateDer<'static>>, Fault> {
-        self.read(|sections| {
-            let found: Vec<CertificateDer<'static>> = sections.parse()?;
-            if found.is_empty() { Err(sections.missing("certificate")) } else { Ok(found) }
+        self.read(|text| {
+            let found: Vec<CertificateDer<'static>> = sections(&text)?;
+            if found.is_empty() { Err(Unfit::Missing("certificate")) } else { Ok(found) }
         })
     }
 
     /// Reads the file's first private key.
     pub fn private_key(self) -> Result<PrivateKeyDer<'static>, Fault> {
-        self.read(|sections| {
-            let key = sections.parse()?.into_iter().next();
-            key.ok_or_else(|| if sections.is_encrypted { Unfit::Encrypted } else { sections.missing("private key") })
+        self.read(|text| {
+            let key = sections(&text)?.into_iter().next();
+            key.ok_or_else(|| if text.contains(ENCRYPTED) { Unfit::Encrypted } else { Unfit::Missing("private key") })
         })
     }
 
@@ -96,84 +94,39 @@ impl PemFile<'_> {
         Ok(roots)
     }
 
-    /// Returns the file as normalised PEM text, for libraries that parse it themselves.
+    /// Returns the file as UTF-8, for libraries that parse it themselves. It is checked here, because their errors may
+    /// quote it.
     pub fn text(self) -> Result<String, Fault> {
-        self.read(|sections| Ok(std::mem::take(&mut sections.text)))
+        self.read(|text| sections::<(SectionKind, Vec<u8>)>(&text).map(|_| text))
     }
 
-    fn read<T>(self, take: impl FnOnce(&mut Sections) -> Result<T, Unfit>) -> Result<T, Fault> {
+    fn read<T>(self, take: impl FnOnce(String) -> Result<T, Unfit>) -> Result<T, Fault> {
         let Self { setting, path } = self;
         if path.to_string_lossy().contains(BEGIN) {
             return Err(Fault::Inline { setting });
         }
-        let read = || take(&mut Sections::of(&fs::read(path).map_err(Unfit::Unreadable)?)?);
+        let read = || match &*fs::read(path).map_err(Unfit::Unreadable)? {
+            [SEQUENCE, 0x80..=0xff, ..] => Err(Unfit::Binary),
+            bytes => take(text::decode(bytes).map_err(Unfit::NotText)?.into_owned()),
+        };
         read().map_err(|fault| Fault::File { setting, path: path.to_owned(), fault })
     }
 }
 
-/// The parsed sections of a PEM file.
-#[derive(Debug)]
-struct Sections {
-    /// The sections as normalised PEM, without any text between them.
-    text: String,
-    labels: Vec<String>,
-    is_encrypted: bool,
-}
-
-impl Sections {
-    fn of(bytes: &[u8]) -> Result<Self, Unfit> {
-        if matches!(bytes, [SEQUENCE, 0x80..=0xff, ..]) {
-            return Err(Unfit::Binary);
-        }
-        let text = text::decode(bytes).map_err(Unfit::NotText)?;
-        // JSON and many web forms escape line breaks.
-        let text = text.replace("\\r", "\n").replace("\\n", "\n");
-        let mut sections = Self { text: String::with_capacity(text.len()), labels: Vec::new(), is_encrypted: false };
-        let mut rest = text.as_str();
-        while let Some((_, after)) = rest.split_once(BEGIN) {
-            rest = sections.take(after)?;
-        }
-        if sections.labels.is_empty() { Err(Unfit::NotPem) } else { Ok(sections) }
+/// Parses the sections of one kind.
+fn sections<T: PemObject>(text: &str) -> Result<Vec<T>, Unfit> {
+    let is_alone = |line: &str| {
+        line.strip_prefix(BEGIN)
+            .is_some_and(|rest| rest.trim_end().split_once(DASHES).is_some_and(|(_, after)| after.is_empty()))
+    };
+    if !text.contains(BEGIN) {
+        return Err(Unfit::NotPem);
     }
-
-    /// Parses one PEM section, and returns the text after it. `text` must start at the section's label, just after
-    /// `-----BEGIN `.
-    fn take<'a>(&mut self, text: &'a str) -> Result<&'a str, Unfit> {
-        let is_label = |label: &str| {
-            let is_plain =
-                |letter: u8| letter.is_ascii_uppercase() || letter.is_ascii_digit() || b" #".contains(&letter);
-            label.len() <= LABEL_BYTES_MAX && label.bytes().all(is_plain)
-        };
-        let (label, after) = text
-            .split_once(DASHES)
-            .filter(|(label, _)| is_label(label))
-            .ok_or_else(|| Unfit::Damaged("without a name".to_owned()))?;
-        let (body, after) =
-            after.split_once(&format!("-----END {label}-----")).ok_or_else(|| Unfit::Damaged(label.to_owned()))?;
-        self.is_encrypted |= label.starts_with("ENCRYPTED ") || body.contains("ENCRYPTED");
-        self.labels.push(label.to_owned());
-        // Skip a section with header lines. Only encrypted keys have them, and those cannot be used.
-        if !body.contains(':') {
-            self.text.extend([BEGIN, label, DASHES]);
-            for (at, letter) in body.split_whitespace().flat_map(str::chars).enumerate() {
-                self.text.extend((at % LINE_BYTES == 0).then_some('\n'));
-                self.text.push(letter);
-            }
-            self.text.extend(["\n-----END ", label, DASHES, "\n"]);
-        }
-        Ok(after)
+    if !text.split(['\r', '\n']).filter(|line| line.contains(BEGIN)).all(is_alone) {
+        return Err(Unfit::Layout);
     }
-
-    fn parse<T: PemObject>(&self) -> Result<Vec<T>, Unfit> {
-        let found: Result<Vec<T>, pem::Error> = T::pem_slice_iter(self.text.as_bytes()).collect();
-        found.map_err(|_| Unfit::Damaged(self.labels.join(" or ")))
-    }
-
-    fn missing(&self, wanted: &'static str) -> Unfit {
-        let mut found = self.labels.clone();
-        found.dedup();
-        Unfit::Missing { found: found.join(" and "), wanted }
-    }
+    let found: Result<_, _> = T::pem_slice_iter(text.as_bytes()).collect();
+    found.map_err(|_| if text.contains(ENCRYPTED) { Unfit::Encrypted } else { Unfit::Damaged })
 }
 
 #[cfg(test)]
@@ -196,15 +149,15 @@ mod tests {
     #[test]
     fn a_file_is_read_however_it_was_saved() {
         let (certificate, key) = identity();
-        let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-        let ways: [fn(&str) -> String; 7] = [
+        let utf16 = |text: &str| {
+            let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()
+        };
+        let ways: [fn(&str) -> String; 4] = [
             str::to_owned,
             |pem| format!("\u{feff}{pem}"),
             |pem| pem.replace('\n', "\r\n"),
-            |pem| pem.replace('\n', " "),
-            |pem| pem.replace('\n', "\\n"),
-            |pem| pem.replace('\n', ""),
-            |pem| format!("Bag Attributes\n    friendlyName: x\n    {}", pem.replace('\n', "\n    ")),
+            |pem| format!("Bag Attributes\n    friendlyName: x\n{pem}"),
         ];
         let whole = in_file(certificate.as_bytes(), |file| file.certificates()).unwrap();
         let secret = in_file(key.as_bytes(), |file| file.private_key()).unwrap();
@@ -227,12 +180,16 @@ mod tests {
         let cut = &key[..key.len() / 2];
         for (bytes, said) in [
             (&der[..], "binary (DER"),
-            (certificate.as_bytes(), "holds CERTIFICATE and no private key"),
+            (certificate.as_bytes(), "holds no private key"),
             (old_style.as_bytes(), "encrypted private key"),
             (old_style.replace("RSA", "ENCRYPTED").as_bytes(), "encrypted private key"),
-            (cut.as_bytes(), "section PRIVATE KEY is cut"),
-            (cut.replace("-----\n", "\n").as_bytes(), "section without a name is cut"),
-            (key.replacen("\nM", "\n?", 1).as_bytes(), "section PRIVATE KEY is cut or changed"),
+            (cut.as_bytes(), "is cut or changed"),
+            (cut.replace("-----\n", "\n").as_bytes(), "a line of its own"),
+            (key.replacen("\nM", "\n?", 1).as_bytes(), "is cut or changed"),
+            (key.replace('\n', " ").as_bytes(), "a line of its own"),
+            (key.replace('\n', "\\n").as_bytes(), "a line of its own"),
+            (format!("  {}", key.replace('\n', "\n  ")).as_bytes(), "a line of its own"),
+            (&key.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(), "UTF-16 without a byte order mark"),
             (&b"hello"[..], "no line such as"),
             (&b""[..], "no line such as"),
             (&b"\x1f\x8b\x08"[..], "compressed"),
@@ -242,7 +199,17 @@ mod tests {
             assert!(key.lines().skip(1).all(|line| line.starts_with('-') || !fault.contains(line)), "{fault}");
         }
         let fault = in_file(key.as_bytes(), |file| file.certificates()).unwrap_err();
-        assert!(fault.contains("holds PRIVATE KEY and no certificate; are the files swapped?"), "{fault}");
+        assert!(fault.contains("holds no certificate; are the files swapped?"), "{fault}");
+    }
+
+    #[test]
+    fn no_certificate_of_joined_files_is_skipped_and_no_damaged_text_is_passed_on() {
+        let (certificate, key) = identity();
+        let joined = format!("{certificate}\u{feff}{certificate}");
+        assert!(in_file(joined.as_bytes(), |file| file.certificates()).unwrap_err().contains("a line of its own"));
+        assert!(
+            in_file(&key.as_bytes()[..key.len() / 2], |file| file.text()).unwrap_err().contains("is cut or changed")
+        );
     }
 
     #[test]

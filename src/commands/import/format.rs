@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ringhold_model::text::{self, Decoder};
+use ringhold_model::text::{self, Decoder, Encoding};
 
 use crate::failure::Failure;
 
@@ -19,7 +19,7 @@ pub(super) fn name(file: &Path) -> String {
 pub(super) fn check(file: &Path, first: &[u8], has_rows: bool) -> Result<(), Failure> {
     let is_piped = file.as_os_str() == "-";
     let mut decoder = Decoder::default();
-    let text = [decoder.decode(first).into_owned(), decoder.end()].concat();
+    let text = [decoder.decode(first), decoder.end()].concat();
     let is_snapshot = |magic: &[u8]| {
         first
             .strip_prefix(magic)
@@ -37,6 +37,7 @@ pub(super) fn check(file: &Path, first: &[u8], has_rows: bool) -> Result<(), Fai
         _ if first.starts_with(b"PK\x03\x04") || first.starts_with(b"\xd0\xcf\x11\xe0") => {
             "is a workbook or a ZIP archive; save the sheet as CSV, and import that with --key".into()
         }
+        _ if Encoding::of(first).0 == Encoding::UnmarkedUtf16 => "is UTF-16 without a byte order mark; save it as UTF-8".into(),
         None => "is empty".into(),
         Some(b'{' | b'[') => return Ok(()),
         Some(_) if has_rows => return Ok(()),

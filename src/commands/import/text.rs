@@ -1,4 +1,4 @@
-//! Decodes a file to UTF-8 from whichever encoding it was saved in, and tracks the line number.
+//! Decodes a file to UTF-8 according to its byte order mark, and tracks the line number.
 
 use std::{
     cell::Cell,
@@ -70,7 +70,7 @@ impl<'a, R: Read> Text<'a, R> {
         {
             let mut chunk = Vec::with_capacity(CHUNK_BYTES);
             source.take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
-            (self.decoded, self.at) = (self.decoder.decode(&chunk).into_owned(), 0);
+            (self.decoded, self.at) = (self.decoder.decode(&chunk), 0);
             if chunk.len() < CHUNK_BYTES {
                 self.decoded.extend(self.decoder.end());
                 self.source = None;

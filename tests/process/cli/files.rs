@@ -72,6 +72,10 @@ pub(super) fn of_others(cli: &Cli<'_>) {
     for export in ["others.json", "others.ndjson"] {
         assert!(cli.fails(1, &there(&["warm", export])).contains(&format!("`ringhold import {export}`")));
     }
+    file("unmarked.json", &utf16("{\"a\":1}"));
+    for command in ["import", "warm"] {
+        assert!(cli.fails(1, &there(&[command, "unmarked.json"])).contains("UTF-16 without a byte order mark"));
+    }
     file("packed.gz", b"\x1f\x8b\x08\0");
     assert!(cli.fails(1, &there(&["import", "packed.gz"])).contains("gunzip -c packed.gz"));
     file("latin.json", b"{\n\"a\": \"\xfc\"}");

@@ -1,6 +1,6 @@
 //! Lets the TLS files of `DATABASE_URL` have the encodings that all other PEM files may have.
 //!
-//! sqlx takes only their paths, and reads only plain PEM. So it is given normalised copies, in anonymous files that exist
+//! sqlx takes only their paths, and reads only UTF-8 without a byte order mark. So it is given decoded copies, in anonymous files that exist
 //! only in memory and only while a connection is opened.
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
     path::Path,
 };
 
-use ringhold_rpc::tls::PemFile;
+use ringhold_rpc::tls::{Fault, PemFile, Unfit};
 use sqlx::any::AnyConnectOptions;
 
 /// The options that name PEM files, as `ServerUrl` spells them.
@@ -23,32 +23,40 @@ pub(super) struct PemCopies {
 }
 
 impl PemCopies {
-    /// Copies the files that `options` names. One that cannot be copied keeps its path, so that sqlx reports its fault.
-    pub(super) async fn of(options: &AnyConnectOptions) -> io::Result<Self> {
+    /// Copies the files that `options` names. One that cannot be copied keeps its path, so that sqlx reports its fault
+    /// if the connection needs it.
+    ///
+    /// # Errors
+    /// A file holds PEM that sqlx would misread or quote.
+    pub(super) async fn of(options: &AnyConnectOptions) -> sqlx::Result<Self> {
         let options = options.clone();
         if !options.database_url.query_pairs().any(|(name, _)| FILE_OPTIONS.contains(&&*name)) {
             return Ok(Self { options, _files: Vec::new() });
         }
-        tokio::task::spawn_blocking(|| Self::make(options)).await.map_err(io::Error::other)
+        tokio::task::spawn_blocking(|| Self::make(options)).await.map_err(io::Error::other)?
     }
 
-    fn make(mut options: AnyConnectOptions) -> Self {
+    fn make(mut options: AnyConnectOptions) -> sqlx::Result<Self> {
         let mut pairs: Vec<(String, String)> = options.database_url.query_pairs().into_owned().collect();
         let mut files = Vec::new();
         for (_, path) in pairs.iter_mut().filter(|(name, _)| FILE_OPTIONS.contains(&name.as_str())) {
-            if let Some((file, copy_path)) = copy(Path::new(path)) {
+            let text = match (PemFile { setting: "DATABASE_URL", path: Path::new(path) }).text() {
+                Ok(text) => text,
+                Err(Fault::Inline { .. } | Fault::File { fault: Unfit::Unreadable(_) | Unfit::NotPem, .. }) => continue,
+                Err(fault) => return Err(sqlx::Error::Configuration(fault.into())),
+            };
+            if let Some((file, copy_path)) = copy(&text) {
                 files.push(file);
                 *path = copy_path;
             }
         }
         options.database_url.query_pairs_mut().clear().extend_pairs(pairs);
-        Self { options, _files: files }
+        Ok(Self { options, _files: files })
     }
 }
 
-/// Returns a normalised copy of a PEM file, and the path at which this process can open it.
-fn copy(path: &Path) -> Option<(File, String)> {
-    let text = PemFile { setting: "DATABASE_URL", path }.text().ok()?;
+/// Returns an anonymous file with this text, and the path at which this process can open it.
+fn copy(text: &str) -> Option<(File, String)> {
     let mut file = anonymous_file()?;
     file.write_all(text.as_bytes()).ok()?;
     let copy_path = format!("/proc/self/fd/{}", file.as_raw_fd());
@@ -81,5 +89,9 @@ mod tests {
         let copies = PemCopies::of(&url.parse().unwrap()).await.unwrap();
         let values: Vec<String> = copies.options.database_url.query_pairs().map(|(_, value)| value.into()).collect();
         assert_eq!([&values[0], &fs::read_to_string(&values[1]).unwrap(), &values[2]], ["-c a=b", pem, "missing"]);
+
+        fs::write(&file, pem.replace('\n', " ")).unwrap();
+        let refusal = PemCopies::of(&url.parse().unwrap()).await.map(drop).unwrap_err().to_string();
+        assert!(refusal.contains("a line of its own") && !refusal.contains("AAAA"), "{refusal}");
     }
 }

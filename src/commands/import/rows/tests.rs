@@ -109,7 +109,8 @@ fn items_keep_the_lines_of_their_rows() {
 fn rows_are_read_across_the_pieces_of_a_long_file() {
     let text: String = (0..9_000).map(|number| format!("{number},\"😀\r\n\"\r\n")).collect();
     let found =
-        users(format!("id,note\r\n{text}").encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>()).unwrap();
+        users(format!("\u{feff}id,note\r\n{text}").encode_utf16().flat_map(u16::to_be_bytes).collect::<Vec<_>>())
+            .unwrap();
     let item =
         |number: usize| json!({"key": format!("user:{number}"), "value": {"id": number.to_string(), "note": "😀\r\n"}});
     assert!(found == (0..9_000).map(|number| (2 + 2 * number, item(number))).collect::<Vec<_>>());
