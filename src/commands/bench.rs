@@ -15,6 +15,7 @@ use hdrhistogram::Histogram;
 use indicatif::ProgressBar;
 use rand::distr::{Alphanumeric, SampleString};
 use reqwest::Method;
+use ringhold_rpc::Backoff;
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
@@ -34,8 +35,8 @@ use crate::{
 const MEASURED: [&str; 4] = ["set", "get", "set-batch", "get-batch"];
 /// The seconds by which the items' TTL outlasts the run, so that they expire if the cleanup fails.
 const EXTRA_TTL_SECONDS: u64 = 60;
-/// The longest pause after a first shed request. It doubles with each further one in a row, up to [`BACKOFF_MAX`].
-const BACKOFF_FIRST: Duration = Duration::from_millis(100);
+/// The bounds of the pause after a shed request.
+const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// The words with which a node and a router shed a request. Its status and code are those of any outage.
 const SHED_DETAILS: [&str; 2] = ["is overloaded", "more requests than the router can serve"];
@@ -146,15 +147,14 @@ impl Work {
     /// Retries a request while it is shed, for at most the client's timeout, and counts those attempts in `shed`. Returns the
     /// latency of the attempt that succeeded.
     async fn call_with_backoff(&self, request: &str, keys: &[String], shed: &mut u64) -> Result<Duration, Failure> {
-        let (begin, mut backoff) = (Instant::now(), BACKOFF_FIRST);
+        let (begin, mut backoff) = (Instant::now(), Backoff::new(BACKOFF_MIN, BACKOFF_MAX));
         loop {
             let sent_at = Instant::now();
             match self.call(request, keys).await {
                 Err(failure) if is_shed(&failure) && begin.elapsed() < self.client.timeout => *shed += 1,
                 ended => return ended.map(|()| sent_at.elapsed()),
             }
-            sleep(rand::random_range(backoff / 2..=backoff)).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            sleep(backoff.pause()).await;
         }
     }
 

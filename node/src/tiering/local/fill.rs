@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use ringhold_backends::{Error, row::value_in};
 use ringhold_engine::{Block, Engine, WantedRow};
 use ringhold_model::{RangeId, Version, config::Backend};
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Backoff, Deadline};
 use tokio::time::Instant;
 
 use super::LocalKey;
@@ -22,18 +22,18 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn run(tiering: &Tiering) {
-    let (mut pause, mut logged_at) = (PAUSE_MAX, None);
+    let (mut backoff, mut logged_at) = (Backoff::new(PAUSE_MIN, PAUSE_MAX), None);
     loop {
-        if pause < PAUSE_MAX {
+        let pause = backoff.pause();
+        if pause < PAUSE_MAX / 2 {
             tokio::time::sleep(pause).await;
         } else {
             tiering.base.pace.next(PAUSE_MAX).await;
         }
-        pause = (pause * 2).min(PAUSE_MAX);
         let Some(engine) = tiering.engine() else { continue };
         let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();
         if !wanted.is_empty() {
-            pause = PAUSE_MIN;
+            backoff.reset();
             let failures = join_all(wanted.into_iter().map(|(range, rows)| read(tiering, engine, range, rows))).await;
             if let Some((backend, error)) = failures.into_iter().flatten().next()
                 && logged_at.is_none_or(|at: Instant| at.elapsed() >= LOG_INTERVAL)
