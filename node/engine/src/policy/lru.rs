@@ -1,13 +1,21 @@
-//! Exact LRU: the least recently used item is evicted first. An item's rank is the tick of its last access.
+//! Exact LRU and FIFO, which differ only in what makes an item the newest.
+//!
+//! In LRU, an item's rank is the tick of its last access. In FIFO, it is the tick at which the item was written.
+//! Overwriting an item makes it new, as its `created_at` shows. An increment or a TTL change does not.
 
 use super::{chain::Chain, common::Common, order::Policy};
 use crate::records::Slab;
 
-/// The LRU eviction policy. The chain runs from the least to the most recently used item.
-#[derive(Debug, Default)]
-pub(super) struct Lru(Chain);
+/// Evicts the least recently used item first.
+pub(super) type Lru = ByTick<true>;
+/// Evicts the oldest item first.
+pub(super) type Fifo = ByTick<false>;
 
-impl Policy for Lru {
+/// A chain from the lowest to the highest tick, in which either accesses or overwrites move an item to the back.
+#[derive(Debug, Default)]
+pub(super) struct ByTick<const IS_BY_USE: bool>(Chain);
+
+impl<const IS_BY_USE: bool> Policy for ByTick<IS_BY_USE> {
     fn insert(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) {
         self.0.push(slots, at, tick);
     }
@@ -21,9 +29,20 @@ impl Policy for Lru {
     }
 
     fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) -> bool {
+        if !IS_BY_USE {
+            return false;
+        }
         let is_first = self.0.first() == Some(at);
         self.0.move_back(slots, at, tick);
         is_first
+    }
+
+    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) -> bool {
+        let moves = !IS_BY_USE && is_new;
+        if moves {
+            self.0.move_back(slots, at, tick);
+        }
+        moves
     }
 
     fn renumber(&mut self, slots: &mut Slab, from: u32, to: u32) {

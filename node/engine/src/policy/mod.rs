@@ -1,4 +1,4 @@
-//! The eviction policies, one per file. [`LISTS`] describes each policy's capabilities, and [`Strategy`] has its public
+//! The eviction policies, one per file, except that `lru` also has FIFO. [`LISTS`] describes each policy's capabilities, and [`Strategy`] has its public
 //! name.
 //!
 //! A pool has one *list* per policy. A list has one to three *queues*, and each shard holds a part of each queue.
@@ -18,7 +18,6 @@ mod chain;
 mod column;
 pub(crate) mod common;
 mod departures;
-mod fifo;
 mod gdsf;
 mod ghost;
 mod lfu;
@@ -81,7 +80,7 @@ pub(crate) struct List {
 pub(crate) static LISTS: [List; POOL_LISTS] = [
     List { ranks_comparable: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
     List { ranks_comparable: true, enters_by_use: true, ..list::<WithWarmed<lfu::Lfu>>(Strategy::Lfu) },
-    List { ranks_comparable: true, ..list::<fifo::Fifo>(Strategy::Fifo) },
+    List { ranks_comparable: true, ..list::<lru::Fifo>(Strategy::Fifo) },
     List { ranks_comparable: true, is_tree: true, ..list::<WithWarmed<ttl::Soonest>>(Strategy::Ttl) },
     List { has_hand: true, ..list::<sieve::Sieve>(Strategy::Sieve) },
     List { queues: 2, next_queue: s3fifo::next_queue, ..list::<s3fifo::S3Fifo>(Strategy::S3Fifo) },
