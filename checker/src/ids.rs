@@ -7,7 +7,7 @@ pub const NODES_MAX: usize = 3;
 /// Maximum number of keys in a scenario.
 pub const KEYS_MAX: usize = 2;
 /// Maximum number of operations in a scenario, plus one for the id zero, which means "no operation".
-pub const OPS_MAX: usize = 5;
+pub(crate) const OPS_MAX: usize = 5;
 
 macro_rules! byte_id {
     ($(#[$doc:meta])* $name:ident) => {

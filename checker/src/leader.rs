@@ -67,7 +67,7 @@ pub enum CaughtUp {
 
 impl Leader {
     /// Returns whether the leader would renew the node's lease.
-    pub fn may_grant(&self, node: NodeId) -> bool {
+    pub(crate) fn may_grant(&self, node: NodeId) -> bool {
         self.caught_up == CaughtUp::Yes && !self.refuses.has(node)
     }
 
@@ -78,7 +78,7 @@ impl Leader {
 
     /// Records that a node has restarted. A pending removal of that node becomes void, and a pending removal of another
     /// node no longer counts it as alive.
-    pub fn node_started(&mut self, started: NodeId) {
+    pub(crate) fn node_started(&mut self, started: NodeId) {
         match &mut self.proposed {
             Some(Entry::Down { node, .. }) if *node == started => self.proposed = Some(Entry::Void),
             Some(Entry::Down { alive, restarted, .. }) if alive.has(started) => restarted.insert(started),

@@ -134,9 +134,6 @@ pub enum WriteKind {
     Add,
 }
 
-/// An alias of [`WriteKind`].
-pub use self::WriteKind as Wish;
-
 /// A membership change, proposed by the primary or by the member itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposal {
@@ -182,7 +179,7 @@ impl Network {
     }
 
     /// Drops all messages to a node, whose connections were closed by a crash.
-    pub fn drop_all_to(&mut self, node: NodeId) {
+    pub(crate) fn drop_all_to(&mut self, node: NodeId) {
         self.0.retain(|message| match message {
             Message::Between(letter) => letter.to != node,
             Message::Request { to, .. } => *to != node,

@@ -158,7 +158,7 @@ impl Model {
     }
 
     /// Returns whether members stay in the range after their lease has expired (rule L9).
-    pub fn follows_l9(&self) -> bool {
+    pub(crate) fn follows_l9(&self) -> bool {
         self.lease_end == LeaseEnd::TakesLead
     }
 
@@ -168,12 +168,12 @@ impl Model {
     }
 
     /// Returns whether routers retry operations.
-    pub fn sends_again(&self) -> bool {
+    pub(crate) fn sends_again(&self) -> bool {
         self.sends_again
     }
 
     /// Returns whether the search merges equivalent states.
-    pub fn reduces(&self) -> bool {
+    pub(crate) fn reduces(&self) -> bool {
         self.search == Search::Reduced
     }
 

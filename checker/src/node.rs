@@ -153,7 +153,7 @@ impl Node {
     }
 
     /// Starts an empty history after position `start`.
-    pub fn start_history(&mut self, start: Position) {
+    pub(crate) fn start_history(&mut self, start: Position) {
         (self.last, self.committed) = (start, start);
         self.tail = Effects::default();
     }

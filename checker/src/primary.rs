@@ -95,7 +95,7 @@ impl Primary {
     }
 
     /// Returns the last position that a member has acknowledged.
-    pub fn acked_by(&self, node: NodeId) -> Position {
+    pub(crate) fn acked_by(&self, node: NodeId) -> Position {
         self.acked[node.at()]
     }
 
@@ -111,6 +111,3 @@ impl Fill {
         Self { node, membership, start, filled: 0, in_ack_set: false, is_proposed: false }
     }
 }
-
-/// An alias of [`Fill`].
-pub use self::Fill as Feed;

@@ -40,7 +40,7 @@ impl Range {
     }
 
     /// Starts the next epoch with this primary, and cancels any pending replica (rule C2).
-    pub fn begin_epoch(&mut self, primary: Option<NodeId>) {
+    pub(crate) fn begin_epoch(&mut self, primary: Option<NodeId>) {
         self.epoch = self.epoch.next();
         self.primary = primary;
         self.pending = None;
@@ -61,7 +61,7 @@ impl Range {
     }
 
     /// Returns whether the two states of the range are equivalent for `node`, which must not be the primary.
-    pub fn says_the_same_to(&self, other: &Self, node: NodeId) -> bool {
+    pub(crate) fn says_the_same_to(&self, other: &Self, node: NodeId) -> bool {
         let cleared = (self.generation, self.copies_silent) != (other.generation, other.copies_silent);
         self.epoch == other.epoch && self.role_of(node) == other.role_of(node) && !cleared
     }
@@ -101,7 +101,7 @@ pub struct Log {
 
 impl Log {
     /// Creates a log with one entry, which every node has applied.
-    pub fn starting_with(range: Range) -> Self {
+    pub(crate) fn starting_with(range: Range) -> Self {
         Self { first: Index(1), entries: vec![range] }
     }
 
@@ -127,19 +127,19 @@ impl Log {
     }
 
     /// Returns the index that the next entry will get.
-    pub fn next_index(&self) -> Index {
+    pub(crate) fn next_index(&self) -> Index {
         Index(self.last_index().0 + 1)
     }
 
     /// Drops the entries before `index`. Every node has applied them, so they no longer matter.
-    pub fn forget_before(&mut self, index: Index) {
+    pub(crate) fn forget_before(&mut self, index: Index) {
         self.entries.drain(..usize::from(index.0 - self.first.0));
         self.first = index;
     }
 
     /// Returns the index of the last retained entry that changes the node's role or is part of a clear. The node must
     /// apply that entry before it gets a lease (rule L5).
-    pub fn last_touching(&self, node: NodeId, model: &Model) -> Index {
+    pub(crate) fn last_touching(&self, node: NodeId, model: &Model) -> Index {
         let touches = |before: &Range, after: &Range| {
             let cleared = (before.generation, before.copies_silent) != (after.generation, after.copies_silent);
             let (old, new) = (before.role_of(node), after.role_of(node));

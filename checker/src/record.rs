@@ -67,13 +67,13 @@ impl Record {
     }
 
     /// Returns the record's version, or zero if it has no value. The range's digest consists of these versions.
-    pub fn digested(self) -> Version {
+    pub(crate) fn digested(self) -> Version {
         if self.has_value { self.version } else { Version::default() }
     }
 
     /// Merges a chunk's record into a replica that is being filled. A chunk only adds values, and never removes an
     /// existing one.
-    pub fn take_chunk(&mut self, chunk: Self) {
+    pub(crate) fn take_chunk(&mut self, chunk: Self) {
         if chunk.has_value || !self.has_value {
             *self = chunk;
         }
@@ -117,7 +117,7 @@ pub struct Effect {
 
 impl Effect {
     /// Returns what readers see once the effect is committed.
-    pub fn observed(self) -> Observed {
+    pub(crate) fn observed(self) -> Observed {
         let op = if matches!(self.change, Change::Set | Change::Edit { .. }) { self.op } else { OpId(0) };
         Observed { rank: Rank { generation: self.generation, version: self.version }, op }
     }

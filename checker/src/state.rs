@@ -109,7 +109,7 @@ impl Ghost {
     }
 
     /// Records the previous value that was reported to the client of a successful operation.
-    pub fn know_replaced(&mut self, key: Key, op: OpId, replaced: Observed) -> Result<(), Violation> {
+    pub(crate) fn know_replaced(&mut self, key: Key, op: OpId, replaced: Observed) -> Result<(), Violation> {
         self.know(key, replaced.op, replaced.rank)?;
         self.told[op.at()].replaced = Some(replaced.rank);
         self.check_order()
@@ -136,7 +136,7 @@ impl Ghost {
 
     /// Records that the key was emptied at `rank`, a place in the order of its states. Later reads must return a miss
     /// or a newer value.
-    pub fn promise_empty(&mut self, key: Key, rank: Rank) {
+    pub(crate) fn promise_empty(&mut self, key: Key, rank: Rank) {
         if rank > self.floors[key.at()].rank {
             self.floors[key.at()] = Observed { rank, op: OpId(0) };
         }
@@ -185,7 +185,7 @@ impl State {
     }
 
     /// Returns a node's state mutably.
-    pub fn node_mut(&mut self, node: NodeId) -> &mut Node {
+    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut Node {
         &mut self.nodes[node.at()]
     }
 

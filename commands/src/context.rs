@@ -39,7 +39,7 @@ impl<'a> Context<'a> {
     }
 
     /// Draws a pseudo-random number below `bound`.
-    pub fn random_below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn random_below(&mut self, bound: u64) -> u64 {
         self.draws += 1;
         let bits = xxh3_64_with_seed(&self.draws.to_le_bytes(), self.environment.seed);
         ((u128::from(bits) * u128::from(bound)) >> 64) as u64

@@ -12,7 +12,7 @@ impl Error {
     /// An argument or a value is not a 64-bit integer.
     pub const NOT_INTEGER: Self = Self::of("ERR value is not an integer or out of range");
     /// An argument or a value is not a number.
-    pub const NOT_FLOAT: Self = Self::of("ERR value is not a valid float");
+    pub(crate) const NOT_FLOAT: Self = Self::of("ERR value is not a valid float");
     /// An increment or decrement would overflow a 64-bit integer.
     pub const OVERFLOW: Self = Self::of("ERR increment or decrement would overflow");
     /// A command has unknown or conflicting options.
@@ -64,7 +64,7 @@ impl Error {
     }
 
     /// Returns the error for a TTL that is out of range.
-    pub fn expire_time(command: &str) -> Self {
+    pub(crate) fn expire_time(command: &str) -> Self {
         Self::new(format!("invalid expire time in '{command}' command"))
     }
 

@@ -40,8 +40,8 @@ pub use table::{Args, CommandSpec, FIELD_TTLS_NOT_UPGRADED, Keys, Permission, al
 pub use time::TimeUnit;
 pub use value::type_name;
 
-/// The version of Redis that Ringhold announces below feature level 4, and to scripts. Clients use it to decide which
-/// commands they can send.
+/// The version of Redis that scripts see.
 pub const REDIS_VERSION: &str = "7.2.4";
-/// The version of Redis that Ringhold announces from feature level 4 on. It introduced TTLs on hash fields.
+/// The version of Redis that Ringhold announces to clients, which use it to decide which commands they can send. It
+/// introduced TTLs on hash fields.
 pub const REDIS_VERSION_WITH_FIELD_TTLS: &str = "7.4.0";

@@ -46,9 +46,9 @@ impl Keys {
     /// The first argument is the only key.
     pub const FIRST: Self = Self::fixed(1, 1, 1);
     /// The first two arguments are keys.
-    pub const PAIR: Self = Self::fixed(1, 2, 1);
+    pub(crate) const PAIR: Self = Self::fixed(1, 2, 1);
     /// Every other argument is a key, starting with the first.
-    pub const EVERY_OTHER: Self = Self::fixed(1, -1, 2);
+    pub(crate) const EVERY_OTHER: Self = Self::fixed(1, -1, 2);
     /// All arguments are keys.
     pub const ALL: Self = Self::fixed(1, -1, 1);
 
@@ -172,7 +172,6 @@ impl CommandSpec {
     }
 
     /// Returns whether the command counts as a hit or a miss: it is a read, or a write that is also a `GET` or `HMGET`.
-    #[doc(hidden)]
     pub fn is_lookup(&self, args: &Args<'_>) -> bool {
         match self.permission {
             Permission::Read => self.is_access,

@@ -15,9 +15,9 @@ impl TimeUnit {
     /// Milliseconds from now (`PX`).
     pub const MILLIS: Self = Self { is_seconds: false, is_absolute: false };
     /// Seconds since 1970 (`EXAT`).
-    pub const UNIX_SECONDS: Self = Self { is_seconds: true, is_absolute: true };
+    pub(crate) const UNIX_SECONDS: Self = Self { is_seconds: true, is_absolute: true };
     /// Milliseconds since 1970 (`PXAT`).
-    pub const UNIX_MILLIS: Self = Self { is_seconds: false, is_absolute: true };
+    pub(crate) const UNIX_MILLIS: Self = Self { is_seconds: false, is_absolute: true };
 
     /// Returns the unit that an option of `SET` or `GETEX` names, such as `EX`.
     pub fn of(option: &[u8]) -> Option<Self> {
@@ -36,7 +36,7 @@ impl TimeUnit {
     }
 
     /// Parses the argument of `EXPIRE`, which may be zero or negative. Returns `None` if that time has passed.
-    pub fn future_expiry(self, text: &[u8], now_ms: u64, command: &str) -> Result<Option<Expiry>, Error> {
+    pub(crate) fn future_expiry(self, text: &[u8], now_ms: u64, command: &str) -> Result<Option<Expiry>, Error> {
         let millis = self.millis(text, now_ms, command)?.max(0) as u64;
         let expiry = if self.is_absolute { Expiry::At(millis) } else { Expiry::After(millis) };
         Ok((!expiry.has_passed(now_ms)).then_some(expiry))

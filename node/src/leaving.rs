@@ -245,7 +245,7 @@ impl Handover<'_> {
     /// Proposes the removal of this node's replicas from the ranges of the selected primaries. The proposal has no effect
     /// on ranges whose primary changes in the meantime.
     async fn propose_retirement(&self, is_selected: impl Fn(NodeId) -> bool) {
-        let changes = self.node.engine().map(|engine| engine.retire_copies_of(is_selected)).unwrap_or_default();
+        let changes = self.node.engine().map(|engine| engine.retire_copies(is_selected)).unwrap_or_default();
         if !changes.is_empty() && proposals::remove(&self.node.base, &changes).await {
             tracing::info!(
                 copies = changes.len(),

@@ -33,7 +33,6 @@ mod replacement;
 mod replication;
 mod rpc;
 mod service;
-#[doc(hidden)]
 pub mod simulated;
 mod stop_timeout;
 mod tiering;

@@ -226,7 +226,6 @@ impl Node {
 
     /// Returns a lock for tests. While it is held, the engine applies no new cluster state, as on a machine that is
     /// short of CPU time.
-    #[doc(hidden)]
     pub fn apply_gate(&self) -> Arc<Mutex<()>> {
         self.settings.apply_gate.clone()
     }

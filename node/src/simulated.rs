@@ -32,16 +32,12 @@ pub struct Simulated {
 
 impl Simulated {
     /// Creates a node that is not running yet. `chunk_bytes` is the size of a fill chunk.
-    pub fn new(control: Handle, chunk_bytes: usize) -> Self {
-        Self::persisting(control, chunk_bytes, false)
-    }
-
-    /// Like [`Self::new`]. With `persists`, the node stops like one that saves its ranges.
-    pub fn persisting(control: Handle, chunk_bytes: usize, persists: bool) -> Self {
+    /// With `persists`, the node stops like one that saves its ranges.
+    pub fn new(control: Handle, chunk_bytes: usize, persists: bool) -> Self {
         Self::with_stores(control, (chunk_bytes, persists), Stores::default())
     }
 
-    /// Like [`Self::persisting`], for a node that writes through to `store`. A shared store needs a `journal`.
+    /// Like [`Self::new`], for a node that writes through to `store`. A shared store needs a `journal`.
     pub fn storing(
         control: Handle,
         (chunk_bytes, persists): (usize, bool),

@@ -1,6 +1,5 @@
 //! Parses the command line into a [`Cli`], and provides the value parsers for single arguments.
 
-use ringhold_model::cluster::Field;
 use std::{any::TypeId, ffi::OsString, path::PathBuf, time::Duration};
 
 use clap::{

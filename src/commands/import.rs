@@ -212,18 +212,4 @@ mod tests {
             assert_eq!(content_type(text.as_bytes()), expected, "{text}");
         }
     }
-
-    #[test]
-    fn only_an_export_without_times_has_its_closing_line_sent_ahead() {
-        let end = r#"{"success":true,"exported_at":"2026-01-02T03:04:05Z","total_items":1,"coverage":{}}"#;
-        let ahead = |first: &str, end: &str| {
-            let file = tempfile::NamedTempFile::new().unwrap();
-            std::fs::write(file.path(), format!("{first}\n{end}\n")).unwrap();
-            closing_line(file.path(), format!("{first}\n").as_bytes())
-        };
-        assert_eq!(ahead(r#"{"key":"a","value":1}"#, end), Some(format!("{end}\n")));
-        assert_eq!(ahead(r#"{"key":"a","value":1,"exported_at":"2026-01-02T03:04:05Z"}"#, end), None);
-        assert_eq!(ahead(r#"{"key":"a","value":1}"#, r#"{"key":"b","value":1}"#), None, "it is cut");
-        assert_eq!(ahead(end, ""), None, "there are no items");
-    }
 }

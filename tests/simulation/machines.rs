@@ -113,7 +113,7 @@ pub(crate) fn node(
     let control = ControlProcess::new(options, Arc::clone(&connector)).with_starts(machine.starts.clone());
     let (handle, settings, own) = (control.handle(), (chunk_bytes, persists), Box::new(machine.rows.open()));
     let node = match storage {
-        None => NodeProcess::persisting(handle, chunk_bytes, persists),
+        None => NodeProcess::new(handle, chunk_bytes, persists),
         Some(Storage::OwnDisks(_)) => NodeProcess::storing(handle, settings, own, None),
         Some(Storage::Shared(_)) => NodeProcess::storing(handle, settings, Box::new(shared.clone()), Some(own)),
     };

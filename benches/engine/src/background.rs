@@ -70,7 +70,7 @@ fn scan(cache: &Ringhold) -> f64 {
         let selection = selection.clone();
         let content = ScanContent::Info;
         let request = ScanRequest { selection, from_hash, records_max: 1_000, bytes_max: 1 << 20, content };
-        next = cache.engine().scan(&request, Now { mono_ms: 1, ..FAR }, &|| false).expect("the namespace is there").next_hash;
+        next = cache.engine().scan(&request, None, Now { mono_ms: 1, ..FAR }, &|| false).expect("the namespace is there").next_hash;
     }
     began.elapsed().as_secs_f64() * 1_000.0
 }

@@ -18,7 +18,7 @@ pub enum SetCondition<'a> {
 
 impl SetCondition<'_> {
     /// Returns whether the condition compares the stored string, and so reveals information about it.
-    pub const fn compares_value(self) -> bool {
+    pub(crate) const fn compares_value(self) -> bool {
         matches!(self, Self::Equal(_) | Self::NotEqual(_))
     }
 

@@ -18,9 +18,6 @@ use super::{
 /// The boxed future that a driver call returns.
 pub type CallFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// An alias of [`CallFuture`].
-pub type Reply<'a, T> = CallFuture<'a, T>;
-
 /// The result of writing one row of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Put {
@@ -79,7 +76,6 @@ impl RowPage {
 
 /// The room for new rows on a node's own disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct DiskSpace {
     /// The free bytes of the file system.
     pub free_bytes: u64,
@@ -197,7 +193,6 @@ pub trait Driver: fmt::Debug + Send + Sync {
     }
 
     /// Returns the free bytes that [`keep_copy`](Self::keep_copy) needs.
-    #[doc(hidden)]
     fn copy_bytes(&self) -> CallFuture<'_, u64> {
         Box::pin(async { Ok(0) })
     }

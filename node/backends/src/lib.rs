@@ -27,7 +27,7 @@ mod version;
 pub use self::{
     clock::TimeSource,
     disk_threads::DISK_THREADS_MAX,
-    driver::{CallFuture, DiskSpace, Driver, Put, Reply, RowPage, ScanPage},
+    driver::{CallFuture, DiskSpace, Driver, Put, RowPage, ScanPage},
     error::Error,
     row::{Envelope, Home, Maker, Row, RowKey, Stamp, WriteKind},
     settings::{BEHIND_MAX, DatabaseSettings, RedisSettings, Settings},

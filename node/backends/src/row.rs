@@ -19,7 +19,7 @@ pub const SEALED_HEAD: &[u8] = b"sealed1:";
 /// The prefix of a sealed row that has its namespace's id and its generation after the stamp.
 pub const DATED_HEAD: &[u8] = b"sealed2:";
 /// Number of hexadecimal digits in a stamp's text form.
-pub const STAMP_DIGITS: usize = 48;
+pub(crate) const STAMP_DIGITS: usize = 48;
 /// Length of a row's prefix and stamp together, in bytes.
 pub const HEAD_BYTES: usize = 8 + STAMP_DIGITS;
 /// The bytes that follow the stamp in a tombstone.
@@ -162,20 +162,12 @@ impl Row {
         let body = [HEAD, stamp.to_text().as_bytes(), TOMBSTONE_END].concat();
         Self { key, stamp, ttl_ms: Some(ttl.as_millis() as u64), body: body.into() }
     }
-
-    /// An alias of [`tombstone`](Self::tombstone).
-    pub fn removal(key: RowKey, stamp: Stamp, ttl: Duration) -> Self {
-        Self::tombstone(key, stamp, ttl)
-    }
 }
 
 /// Returns whether a row's body is a tombstone.
 pub fn is_tombstone(body: &[u8]) -> bool {
     body.get(HEAD_BYTES..) == Some(TOMBSTONE_END)
 }
-
-/// An alias of [`is_tombstone`].
-pub use self::is_tombstone as is_removal;
 
 impl<'a> Envelope<'a> {
     /// Serializes the envelope into a row body.

@@ -57,32 +57,30 @@ mod walks;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use self::operations::overwrite::Overwrite;
-#[doc(hidden)]
-pub use self::records::kept_bytes;
-#[doc(hidden)]
-pub use self::replication::range_status;
 pub use self::{
     compaction::Compaction,
     compression::Trained,
     operations::{
         deferred::Deferred,
+        overwrite::Overwrite,
         prepare::Prepared,
         slices::{Execution, Slice},
-        stub_write::{StubWrite, incremented, incremented_value},
+        stub_write::{StubWrite, incremented_value},
         turns::Queued,
         work::Place,
     },
     records::{
         Block, DroppedRow, PLACEHOLDER_TAG, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge,
-        free_spare_blocks,
+        free_spare_blocks, kept_bytes,
     },
-    replication::batch::{Batch, EncodedBatch, GatherLimits},
+    replication::{
+        batch::{Batch, EncodedBatch, GatherLimits},
+        range_status,
+    },
     saved::{Loader, SavedPart, SavedRange},
     table::{
         Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, MemoryCap, Now, Options, Outcome,
-        SHARDS_MAX, Sealing, Turn,
+        Sealing, Turn,
     },
     tiers::{behind::Lag, local::Unwritten},
     walks::{
@@ -93,6 +91,4 @@ pub use self::{
         survey::Surveyed,
     },
 };
-#[doc(hidden)]
-pub use self::{replica::Wish, replication::batch::EncodedBatch as Spoken};
 pub use crate::replica::{MembershipProposal, Silences};

@@ -181,9 +181,7 @@ impl Peer {
                 fill_bytes_max: 0,
                 tells: commit_notices::are_due(now - self.commit_notice_at, || engine.has_urgent_messages(self.id)),
             };
-            let Some(mut batch) =
-                engine.gather_sharing(self.id, replication.base.clock.now(), limits, SHARED_BYTES_MIN)
-            else {
+            let Some(mut batch) = engine.gather(self.id, replication.base.clock.now(), limits, SHARED_BYTES_MIN) else {
                 break;
             };
             if batch.tells {

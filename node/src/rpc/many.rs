@@ -222,7 +222,7 @@ fn remove_from(base: &Base, body: &Bytes, ranges: &[RangeId], limits: WalkLimits
     let engine = base.engine().ok_or(Fault::NotFormed)?;
     let (mut request, client) = read_removal(body)?;
     request.selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
-    engine.remove_within(client.as_ref(), &request, base.clock.now(), limits)
+    engine.remove(client.as_ref(), &request, base.clock.now(), limits)
 }
 
 /// Decodes a removal by tag or pattern, and the attribution that may follow it.
@@ -334,16 +334,16 @@ fn walk(base: &Base, method: Method, body: &Bytes, stop: Stop<'_>, limits: WalkL
     let mut found = match method {
         Method::Scan => {
             let (request, tag) = read_scan(body)?;
-            WalkResult::Page(engine.scan_tagged(&request, tag, now, stop)?, request.content, Notes::new())
+            WalkResult::Page(engine.scan(&request, tag, now, stop)?, request.content, Notes::new())
         }
         Method::FirstKeys | Method::UncountedKeys => {
-            WalkResult::FirstKeys(engine.first_keys_within(&read(body)?, method == Method::FirstKeys, now, limits)?)
+            WalkResult::FirstKeys(engine.first_keys(&read(body)?, method == Method::FirstKeys, now, limits)?)
         }
-        Method::TaggedKeys => WalkResult::FirstKeys(engine.tagged_keys_within(&read(body)?, now, limits)?),
-        Method::Count => WalkResult::Count(engine.count_within(&read(body)?, now, limits)?),
+        Method::TaggedKeys => WalkResult::FirstKeys(engine.tagged_keys(&read(body)?, now, limits)?),
+        Method::Count => WalkResult::Count(engine.count(&read(body)?, now, limits)?),
         Method::Remove => {
             let (request, client) = read_removal(body)?;
-            WalkResult::Removal(engine.remove_within(client.as_ref(), &request, now, limits)?)
+            WalkResult::Removal(engine.remove(client.as_ref(), &request, now, limits)?)
         }
         Method::SharedRemove => {
             let request: SharedRemoveRequest<'_> = read(body)?;

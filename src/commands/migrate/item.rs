@@ -165,7 +165,7 @@ impl Content {
         let (name, data_type) = (json!(key_text(key)), kind.data_type().as_str());
         let mut fields = format!("{{\"key\":{name},\"data_type\":\"{data_type}\",{form},\"value\":").into_bytes();
         fields.extend_from_slice(&kind.to_json(value));
-        Ok(Item { fields, expires_at, field_expiries: self.field_expiries, key: key.to_vec() })
+        Ok(Item { fields, expires_at, field_expiries: self.field_expiries })
     }
 }
 
@@ -182,7 +182,6 @@ pub(super) struct Item {
     /// The expiry time on the local monotonic clock, so that neither a delay nor clock skew extends the TTL.
     expires_at: Option<Instant>,
     pub(super) field_expiries: FieldExpiries,
-    pub(super) key: Vec<u8>,
 }
 
 impl Item {

@@ -53,6 +53,7 @@ use super::{
     driver::{CallFuture, DeleteIf, DiskSpace, Driver, Put, RowPage, ScanPage},
     error::Error,
     file::make_folder,
+    migrations,
     row::{Row, RowKey, Stamp},
     settings::DatabaseSettings,
     url_options::invalid,

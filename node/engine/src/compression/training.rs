@@ -31,7 +31,6 @@ const LIMIT_MIN: u64 = 1 << 20;
 
 /// The figures of a dictionary that this node has trained and adopted.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Trained {
     /// The dictionary's namespace.
     pub namespace: NamespaceId,

@@ -40,7 +40,6 @@ impl Shared {
 
 impl Engine {
     /// Records whether a store on this node's disk has stopped taking writes.
-    #[doc(hidden)]
     pub fn set_disk_stalled(&self, is_stalled: bool) {
         self.shared.local.is_stalled.store(is_stalled, Relaxed);
     }

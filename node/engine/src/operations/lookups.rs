@@ -55,14 +55,12 @@ pub(super) fn of_members_request(at: usize, name: &[u8], mut rest: &[u8]) -> Opt
 
 impl Engine {
     /// Returns the positions of the reads that have found only a stub, and still need [`Engine::count_loaded`].
-    #[doc(hidden)]
     pub fn uncounted_reads(ops: &[PointOp<'_>], outcomes: &[Outcome]) -> Vec<usize> {
         let is_uncounted = |at: &usize| matches!(&outcomes[*at], Outcome::Hit(item) if is_counted_later(&ops[*at].action, Some(&item.block)));
         (0..outcomes.len()).filter(is_uncounted).collect()
     }
 
     /// Counts a read of `request` by its outcome after the backend was asked. A failed read counts as nothing.
-    #[doc(hidden)]
     pub fn count_loaded(&self, request: &PointRequest<'_>, op: &PointOp<'_>, outcome: &Outcome, now: Now) {
         let view = self.view.load();
         if let (Some(info), Outcome::Hit(_) | Outcome::Miss) = (view.space(request.namespace, request.backend), outcome)

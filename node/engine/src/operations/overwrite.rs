@@ -36,7 +36,6 @@ impl Engine {
     /// # Errors
     /// The fault with which [`Engine::execute`] would refuse the write for lack of room, or `Busy` if too many overwrites
     /// are in progress.
-    #[doc(hidden)]
     pub fn reserve_overwrite(
         &self,
         request: &PointRequest<'_>,

@@ -26,13 +26,13 @@ impl Engine {
     }
 
     /// Like [`Engine::execute`], with the options that the request's router has sent.
-    #[doc(hidden)]
     pub fn execute_with(&self, request: &PointRequest<'_>, options: PointOptions, now: Now) -> Executed {
         self.run(request, Mode { is_warm_up: options.is_warm_up, ..Mode::default() }, now)
     }
 
     /// Like [`Engine::execute`], for a request that has waited for a held key. `turn` is its place in that key's queue.
-    pub fn execute_in_turn(&self, request: &PointRequest<'_>, turn: Turn, now: Now) -> Executed {
+    #[cfg(test)]
+    pub(crate) fn execute_in_turn(&self, request: &PointRequest<'_>, turn: Turn, now: Now) -> Executed {
         self.run(request, Mode { turn: Some(turn), ..Mode::default() }, now)
     }
 

@@ -41,7 +41,6 @@ pub struct Slice {
 
 impl Execution {
     /// Starts a request with the options that its router has sent.
-    #[doc(hidden)]
     #[inline]
     pub fn with(options: PointOptions) -> Self {
         Self { is_warm_up: options.is_warm_up, ..Self::default() }

@@ -19,14 +19,6 @@ pub struct StubWrite<'a> {
     pub value: &'a [u8],
 }
 
-/// Returns the sum of an increment of the record `current`.
-///
-/// # Errors
-/// The value is not an integer, or the sum overflows.
-pub fn incremented(current: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
-    incremented_value(current, by, initial, Kind::Number).map(|(sum, _)| sum)
-}
-
 /// Increments the value of the record `current`. Returns the sum, and the text to store as the new value.
 ///
 /// `requested` is the value kind that the increment request names. If it is [`Kind::String`], a JSON string of digits

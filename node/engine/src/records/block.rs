@@ -368,7 +368,7 @@ impl Block {
 
     /// Whether the record has any tags.
     #[inline]
-    pub fn is_tagged(&self) -> bool {
+    pub(crate) fn is_tagged(&self) -> bool {
         self.read(|head| head.shape().tags > 0)
     }
 

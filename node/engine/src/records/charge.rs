@@ -7,9 +7,9 @@ use super::{BLOCK_HEAD_BYTES, block::Block, stub::STUB_BYTES};
 /// The size of a slot with its links.
 pub const SLOT_BYTES: u64 = 56;
 /// The index's bytes per item: one 4-byte bucket, at a load factor that stays near one.
-pub const INDEX_BYTES: u64 = 4;
+pub(crate) const INDEX_BYTES: u64 = 4;
 /// The bytes charged for each tag of an item: its entry in the tag's set and its share of the tag's own entry.
-pub const TAG_BYTES: u64 = 48;
+pub(crate) const TAG_BYTES: u64 = 48;
 
 /// The size of the boxed header that points to a structure's tree.
 const STRUCTURE_BYTES: u64 = 48;

@@ -96,7 +96,6 @@ fn prefetch(memory: &Allocation, room: usize) {
 }
 
 /// Returns the bytes that this thread caches. For tests.
-#[doc(hidden)]
 pub fn kept_bytes() -> usize {
     SPARES.with_borrow(|spares| {
         assert_eq!(spares.bytes, spares.stacks.iter().flatten().map(Allocation::room).sum::<usize>());

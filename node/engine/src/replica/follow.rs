@@ -75,7 +75,7 @@ pub(super) struct Filling {
 
 impl<E: Keyed> Range<E> {
     /// Checks that a message comes from the primary of the current epoch and is addressed to the current membership.
-    pub fn check_sender(&self, epoch: Epoch, membership: MembershipId) -> Result<(), Refusal> {
+    pub(crate) fn check_sender(&self, epoch: Epoch, membership: MembershipId) -> Result<(), Refusal> {
         let is_mine = self.me.is_some_and(|me| me.is(Member { membership, ..me }));
         let is_fenced = epoch != self.epoch && !FailPoint::AcceptOtherEpochs.is_set();
         if !is_mine || is_fenced || self.role == Role::Primary {
@@ -146,13 +146,13 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Records the primary's notice that all effects up to `committed` are committed.
-    pub fn learn_committed(&mut self, committed: u64, outputs: &mut Vec<Output>) {
+    pub(crate) fn learn_committed(&mut self, committed: u64, outputs: &mut Vec<Output>) {
         self.commit(committed, outputs);
     }
 
     /// Checks a chunk that starts at the hash `from` and was read after effect `at`. Returns `true` if it must be
     /// applied, and `false` if it is a duplicate.
-    pub fn expects_chunk(&self, from: u64, at: u64) -> Result<bool, Refusal> {
+    pub(crate) fn expects_chunk(&self, from: u64, at: u64) -> Result<bool, Refusal> {
         let Some(Filling { cursor, .. }) = self.filling else { return Err(Refusal::NotMine) };
         if cursor.is_none_or(|cursor| from < cursor) {
             return Ok(false);
@@ -165,7 +165,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Advances the fill cursor to `next` after a chunk has been applied. `None` marks the last chunk.
-    pub fn chunk_applied(&mut self, next: Option<u64>) {
+    pub(crate) fn chunk_applied(&mut self, next: Option<u64>) {
         if let Some(filling) = &mut self.filling {
             filling.cursor = next;
         }
@@ -182,7 +182,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Returns the hash at which the next chunk starts, or `None` if no chunk is expected.
-    pub fn fill_cursor(&self) -> Option<u64> {
+    pub(crate) fn fill_cursor(&self) -> Option<u64> {
         self.filling.and_then(|filling| filling.cursor)
     }
 

@@ -396,7 +396,6 @@ pub struct Reply<'a> {
 
 /// A member's response to one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename = "Answer")]
 pub enum MessageResponse<'a> {
     /// The member acknowledges all effects up to `applied`.
     Acked {
@@ -441,6 +440,3 @@ pub enum MessageResponse<'a> {
     /// D1).
     LacksDictionaries(Vec<DictionaryId>),
 }
-
-/// An alias of [`MessageResponse`].
-pub use MessageResponse as Answer;

@@ -28,8 +28,6 @@ mod range;
 mod retention;
 
 pub use follow::{Disposition, Refusal};
-/// An alias of [`MembershipProposal`].
-pub use lead::MembershipProposal as Wish;
 pub use lead::{Addressee, MembershipProposal, Next, Silences};
 pub use operations::{Admission, KeptReply, Members, OpResult, Operations};
 pub use range::{Entry, Keyed, Output, Range, Role, Submitted, TAIL_MAX};

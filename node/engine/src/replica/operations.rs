@@ -290,7 +290,7 @@ impl Operations {
 
     /// Drops the stored results of routers that have sent no write since `since_ms`. `since_ms` must be longer ago than
     /// any request timeout, so that no retry of those writes can still arrive.
-    pub fn forget_silent(&mut self, since_ms: u64) {
+    pub(crate) fn forget_silent(&mut self, since_ms: u64) {
         self.routers.retain(|router| {
             let stays = router.seen_at_ms >= since_ms;
             if !stays {

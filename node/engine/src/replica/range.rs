@@ -244,7 +244,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Checks that this node may serve a replica read. The caller must also check the key with [`Range::uncommitted`].
-    pub fn check_copy(&self) -> Result<(), Fault> {
+    pub(crate) fn check_copy(&self) -> Result<(), Fault> {
         let is_retired = self.is_retired && !FailPoint::ReadFromRetiredCopy.is_set();
         if self.is_in_sync() && !is_retired && !self.is_wiping { Ok(()) } else { Err(Fault::NotCommitted) }
     }
@@ -265,7 +265,7 @@ impl<E: Keyed> Range<E> {
 
     /// Records that a client waits for effect `seq` to be committed, which allows late members to be excluded (rule
     /// L9).
-    pub fn await_commit(&mut self, seq: u64) {
+    pub(crate) fn await_commit(&mut self, seq: u64) {
         self.awaited = self.awaited.max(seq);
     }
 
@@ -274,7 +274,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Returns whether any applied effect is not committed yet.
-    pub fn is_uncommitted(&self) -> bool {
+    pub(crate) fn is_uncommitted(&self) -> bool {
         self.committed < self.applied
     }
 
@@ -315,12 +315,12 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Counts a record that was inserted into the table.
-    pub fn record_added(&mut self) {
+    pub(crate) fn record_added(&mut self) {
         self.records += 1;
     }
 
     /// Counts a record that was removed from the table. Removing the last record ends a wipe.
-    pub fn record_removed(&mut self) {
+    pub(crate) fn record_removed(&mut self) {
         self.records -= 1;
         if self.records == 0 {
             self.is_wiping = false;
@@ -357,7 +357,13 @@ impl<E: Keyed> Range<E> {
     /// The range's data is kept only if the membership id is unchanged and the range has not been reset (rule S1). A
     /// node can become in-sync without having been pending only when the range is created or reset. The range is empty
     /// then, so the node needs no fill.
-    pub fn set_record(&mut self, record: &RangeRecord, wanted: &[NodeId], me: NodeId, outputs: &mut Vec<Output>) {
+    pub(crate) fn set_record(
+        &mut self,
+        record: &RangeRecord,
+        wanted: &[NodeId],
+        me: NodeId,
+        outputs: &mut Vec<Output>,
+    ) {
         let mine = record.in_sync.iter().find(|member| member.node == me).copied();
         let pending = record.pending.filter(|member| member.node == me);
         let member = mine.or(pending);

@@ -75,7 +75,7 @@ pub struct EncodedBatch {
 }
 
 impl EncodedBatch {
-    /// Returns the records that [`Engine::gather_sharing`](crate::Engine::gather_sharing) has left out, in order. Each has the
+    /// Returns the records that [`Engine::gather`](crate::Engine::gather) has left out, in order. Each has the
     /// offset at which it belongs between the encoded bytes.
     pub fn shared(&self) -> &[(usize, Bytes)] {
         &self.shared

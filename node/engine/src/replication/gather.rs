@@ -20,13 +20,10 @@ impl Engine {
     ///
     /// After each wake-up, the caller must call this until it returns `None`. Chunks that `fill_bytes_max` held back
     /// are available at the next call, without another wake-up.
-    pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits) -> Option<Batch> {
-        self.gather_sharing(to, now, limits, usize::MAX)
-    }
-
-    /// Like [`Engine::gather`], but does not copy written records of at least `shared_bytes_min` bytes into the batch's body.
-    /// The caller must send them too: see [`EncodedBatch::shared`](crate::EncodedBatch::shared).
-    pub fn gather_sharing(&self, to: NodeId, now: Now, limits: GatherLimits, shared_bytes_min: usize) -> Option<Batch> {
+    ///
+    /// Written records of at least `shared_bytes_min` bytes are not copied into the batch's body. The caller must send
+    /// them too: see [`EncodedBatch::shared`](crate::EncodedBatch::shared).
+    pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits, shared_bytes_min: usize) -> Option<Batch> {
         let outbox = &self.shared.ranges.outbox;
         let Backlog { ranges: mut waiting, has_dictionaries } = outbox.begin_drain(to);
         let mut builder = BatchBuilder::new(limits, now, waiting);
@@ -62,7 +59,6 @@ impl Engine {
     }
 
     /// Returns whether any range has a message for a peer that may not be delayed.
-    #[doc(hidden)]
     pub fn has_urgent_messages(&self, to: NodeId) -> bool {
         self.shared.ranges.outbox.has_ranges(to)
     }

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use ringhold_model::{
-    NodeId, RangeId,
+    NodeId,
     cluster::Change,
     wire::{Fill, ProgressReply},
 };
@@ -17,12 +17,8 @@ use crate::{
 impl Engine {
     /// Retires this node's in-sync replicas before it shuts down: they serve no more reads in their current epochs
     /// (rule C5). Returns the changes that the caller must propose as `Removed`.
-    pub fn retire_copies(&self) -> Vec<Change> {
-        self.retire_copies_of(|_| true)
-    }
-
-    /// Like [`Engine::retire_copies`], but only in the ranges whose primary is selected.
-    pub fn retire_copies_of(&self, is_selected: impl Fn(NodeId) -> bool) -> Vec<Change> {
+    /// Only the ranges whose primary is selected are affected.
+    pub fn retire_copies(&self, is_selected: impl Fn(NodeId) -> bool) -> Vec<Change> {
         let mut changes = Vec::new();
         for shard in &self.shards {
             for part in &mut shard.lock().parts {
@@ -40,19 +36,6 @@ impl Engine {
     /// Makes this node's fills wait for free room at their receivers, instead of evicting records.
     pub fn fill_without_evicting(&self) {
         self.shared.ranges.fills_without_evicting.store(true, Relaxed);
-    }
-
-    /// Returns the non-empty ranges of which this node is the only in-sync member. Their records would be lost if it
-    /// stopped.
-    pub fn sole_copies(&self) -> Vec<RangeId> {
-        let mut ranges = Vec::new();
-        for shard in &self.shards {
-            let shard = shard.lock();
-            let is_sole = |range: &crate::replica::Range<_>| range.is_in_sync() && range.copies() == 1;
-            let sole = shard.parts.iter().filter(|part| is_sole(&part.range) && part.sums.digest().items > 0);
-            ranges.extend(sole.map(|part| part.range.id()));
-        }
-        ranges
     }
 
     /// Returns this node's numbers of ranges by role, and its running fills. The lease flag is left `false` for the

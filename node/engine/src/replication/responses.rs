@@ -68,12 +68,6 @@ impl Engine {
         }
     }
 
-    /// An alias of [`Engine::handle_responses`].
-    #[inline]
-    pub fn take_answers(&self, to: NodeId, batch: &Batch, reply: &Reply<'_>, now: Now) {
-        self.handle_responses(to, batch, reply, now);
-    }
-
     /// Handles one round of responses, grouped by shard. The responses of each range stay in order.
     fn handle_response_round(&self, sent: &[Sent], responses: &[MessageResponse<'_>], followups: &mut Followups) {
         let acked = |at: usize| {
@@ -289,11 +283,6 @@ impl Engine {
             self.shared.ranges.has_proposals.store(true, Relaxed);
         }
         proposals
-    }
-
-    /// An alias of [`Engine::proposals`].
-    pub fn wishes(&self, max: usize) -> Vec<MembershipProposal> {
-        self.proposals(max)
     }
 
     fn for_each_range(&self, mut f: impl FnMut(&mut crate::replica::Range<Effect>, &mut Vec<Output>)) {

@@ -18,7 +18,7 @@ impl Sealer {
     ///
     /// # Errors
     /// Those of [`Sealer::seal`].
-    pub fn seal_member<'a>(
+    pub(crate) fn seal_member<'a>(
         &self,
         plain: &'a [u8],
         wants: Wants,
@@ -34,7 +34,7 @@ impl Sealer {
     ///
     /// # Errors
     /// Those of [`Sealer::open`].
-    pub fn open_member<'a>(
+    pub(crate) fn open_member<'a>(
         &self,
         kept: &'a [u8],
         associated_data: AssociatedData<'_>,

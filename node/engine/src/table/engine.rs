@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The most shards. More shards reduce lock contention, but make the search for an eviction victim longer.
-pub const SHARDS_MAX: usize = 64;
+pub(crate) const SHARDS_MAX: usize = 64;
 
 /// The default size of a fill's chunks, in bytes. Reading or applying one holds the shard's lock for well under a
 /// millisecond.

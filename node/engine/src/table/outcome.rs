@@ -3,7 +3,7 @@
 use ringhold_model::{
     config::Strategy,
     value::Kind,
-    wire::{self, Fault, ItemRef, NewRecord},
+    wire::{self, Fault, ItemRef},
 };
 
 use super::{

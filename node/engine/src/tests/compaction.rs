@@ -14,7 +14,7 @@ use super::{
     policies::check_lists,
     rig::{DEFAULT, LISTS, New, Rig, unlimited},
 };
-use crate::{Compaction, Options, records::visits};
+use crate::{Compaction, Options, WalkLimits, records::visits};
 
 const WRITTEN: u64 = 3_000;
 const KEPT: u64 = WRITTEN / 5;
@@ -74,7 +74,7 @@ fn an_invalidation_misses_no_record_beside_a_compaction() {
         false
     };
     let request = RemoveRequest { selection: rig.selection(None), tags: vec!["all"] };
-    assert_eq!(rig.engine.remove(&request, rig.now, &between_locks).unwrap().removed, KEPT);
+    assert_eq!(rig.engine.remove(None, &request, rig.now, WalkLimits::whole(&between_locks)).unwrap().removed, KEPT);
     assert!(compactions.into_inner() > 0);
 }
 

@@ -14,7 +14,7 @@ use super::{
     rig::{LISTS, New, Rig, unlimited},
 };
 use crate::{
-    Options, Outcome,
+    Options, Outcome, WalkLimits,
     seal::{Keys, Sealer, Settings},
 };
 
@@ -80,7 +80,7 @@ fn nothing_sees_an_expired_field_before_the_sweep() {
     let rig = expired();
     let [item] = &rig.page(None, 0, 9).items[..] else { panic!("only one hash is left") };
     assert_eq!(members(&item.block.structure().unwrap().value()).count(), 1);
-    assert_eq!(rig.engine.count(&rig.selection(None), rig.now, &|| false).unwrap().total, 1);
+    assert_eq!(rig.engine.count(&rig.selection(None), rig.now, WalkLimits::whole(&|| false)).unwrap().total, 1);
 
     let edit = Edit { put: vec![Member { name: b"a", value: b"1" }], ..Edit::new(Kind::Hash) };
     assert!(matches!(expired().run("some", Action::Edit { n: 9, edit }), Outcome::Edited { added: 1, length: 2, .. }));

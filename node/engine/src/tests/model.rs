@@ -16,7 +16,7 @@ use self::{
     write::Guard,
 };
 use super::rig::{DEFAULT, OTHER, Rig, unlimited};
-use crate::Options;
+use crate::{Options, WalkLimits};
 
 const TAGS: [&str; 3] = ["red", "green", "blue"];
 const PATTERNS: [&str; 4] = ["a*", "*1", "?[0-4]", "*"];
@@ -171,10 +171,13 @@ fn run(rig: &mut Rig, model: &mut Model, step: Step) {
             keys.sort();
             assert_eq!(keys, expected);
             let request = FirstKeysRequest { selection: rig.selection(pattern), keys_max: page };
-            let first = rig.engine.first_keys(&request, rig.now, &|| false).unwrap();
+            let first = rig.engine.first_keys(&request, true, rig.now, WalkLimits::whole(&|| false)).unwrap();
             assert_eq!(first.total, expected.len() as u64);
             assert!(first.keys.iter().map(|key| &**key).eq(expected.iter().take(page as usize).map(String::as_str)));
-            assert_eq!(rig.engine.count(&rig.selection(pattern), rig.now, &|| false).unwrap().total, first.total);
+            assert_eq!(
+                rig.engine.count(&rig.selection(pattern), rig.now, WalkLimits::whole(&|| false)).unwrap().total,
+                first.total
+            );
         }
         Step::Work => rig.settle(),
     }

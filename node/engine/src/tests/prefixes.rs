@@ -25,12 +25,15 @@ fn user(n: usize) -> String {
 }
 
 fn count(rig: &Rig, pattern: &str) -> u64 {
-    rig.engine.count(&rig.selection(Some(pattern)), rig.now, &|| false).expect("the namespace is there").total
+    rig.engine
+        .count(&rig.selection(Some(pattern)), rig.now, WalkLimits::whole(&|| false))
+        .expect("the namespace is there")
+        .total
 }
 
 fn first(rig: &Rig, pattern: &str, keys_max: u32, is_counted: bool) -> FirstKeys {
     let request = FirstKeysRequest { selection: rig.selection(Some(pattern)), keys_max };
-    let first = rig.engine.first_keys_within(&request, is_counted, rig.now, WalkLimits::whole(&|| false));
+    let first = rig.engine.first_keys(&request, is_counted, rig.now, WalkLimits::whole(&|| false));
     first.expect("the namespace is there")
 }
 
@@ -201,7 +204,10 @@ fn a_key_is_counted_once_although_leaves_are_merged_during_the_search() {
         }
         false
     };
-    assert_eq!(rig.engine.count(&rig.selection(Some("user:1*:0")), rig.now, &thin_out).unwrap().total, 111);
+    assert_eq!(
+        rig.engine.count(&rig.selection(Some("user:1*:0")), rig.now, WalkLimits::whole(&thin_out)).unwrap().total,
+        111
+    );
     assert_eq!(count(&rig, "*"), 5_100);
 }
 
@@ -244,7 +250,8 @@ fn a_page_skips_the_ranges_that_were_not_requested() {
     let mut selection = rig.selection(None);
     selection.ranges.drain(..15);
     let request = ScanRequest { selection, from_hash: 0, records_max: 10, bytes_max: 999, content: ScanContent::Info };
-    let cost = visits::count(|| assert_eq!(rig.engine.scan(&request, rig.now, &|| false).unwrap().items.len(), 10));
+    let cost =
+        visits::count(|| assert_eq!(rig.engine.scan(&request, None, rig.now, &|| false).unwrap().items.len(), 10));
     assert!(cost < 200, "{cost}");
 }
 
@@ -254,7 +261,7 @@ fn the_steps_of_a_walk_add_up_to_the_whole() {
     let limits = WalkLimits::step(&|| false, &|| true);
     let (mut selection, mut totals) = (rig.selection(Some("*:3")), Vec::new());
     while !selection.ranges.is_empty() {
-        let count = rig.engine.count_within(&selection, rig.now, limits).unwrap();
+        let count = rig.engine.count(&selection, rig.now, limits).unwrap();
         selection.ranges.retain(|wanted| !count.done.contains(&wanted.range));
         totals.push(count.total);
     }
@@ -262,7 +269,7 @@ fn the_steps_of_a_walk_add_up_to_the_whole() {
     let (mut request, mut removed) =
         (RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() }, Vec::new());
     while !request.selection.ranges.is_empty() {
-        let removal = rig.engine.remove_within(None, &request, rig.now, limits).unwrap();
+        let removal = rig.engine.remove(None, &request, rig.now, limits).unwrap();
         let occupied: BTreeSet<_> = rig.keys(None, 20_000).iter().map(|key| rig.range_of(key)).collect();
         assert!(removal.done.iter().all(|range| !occupied.contains(range)));
         request.selection.ranges.retain(|wanted| !removal.done.contains(&wanted.range));
@@ -284,7 +291,7 @@ fn pages_by_tag_cost_their_own_keys() {
             while let Some(from_hash) = next {
                 let (selection, content) = (rig.selection(None), ScanContent::Info);
                 let request = ScanRequest { selection, from_hash, records_max, bytes_max: u32::MAX, content };
-                let page = rig.engine.scan_tagged(&request, Some(tag), rig.now, &|| false).unwrap();
+                let page = rig.engine.scan(&request, Some(tag), rig.now, &|| false).unwrap();
                 found.extend(page.items.iter().map(|item| item.block.key().to_owned()));
                 next = page.next_hash;
             }
@@ -310,6 +317,6 @@ fn a_key_that_is_deleted_and_stored_again_during_a_walk_counts_once() {
         set(&key);
         false
     };
-    let total = rig.engine.count(&rig.selection(Some("*:0")), rig.now, &move_a_key).unwrap().total;
+    let total = rig.engine.count(&rig.selection(Some("*:0")), rig.now, WalkLimits::whole(&move_a_key)).unwrap().total;
     assert_eq!((total, moves.get() > 10), (500, true));
 }

@@ -13,7 +13,7 @@ use super::{
     rig::{DEFAULT, EPOCH, ME, New, OTHER, Rig, state, unlimited},
 };
 use crate::{
-    Engine, Now, Options, Outcome,
+    Engine, Now, Options, Outcome, WalkLimits,
     replica::message::{Body, Message, MessageResponse, Reply, Request},
 };
 
@@ -77,7 +77,7 @@ fn ranges_in_another_epoch_are_left_out_of_done() {
         RangeRef { range: RangeId(1), epoch: Epoch(4) },
         RangeRef { range: RangeId(40_000), epoch: EPOCH },
     ];
-    assert_eq!(rig.engine.count(&selection, rig.now, &|| false).unwrap().done, [RangeId(0)]);
+    assert_eq!(rig.engine.count(&selection, rig.now, WalkLimits::whole(&|| false)).unwrap().done, [RangeId(0)]);
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn the_promises_of_many_ranges_fit_into_one_response() {
     let copy = Member { node: NodeId(2), membership: MembershipId(EPOCH.0) };
     state.ranges.iter_mut().for_each(|record| record.in_sync.push(copy));
     engine.apply_view(&state, ME, now);
-    let batch = engine.gather(copy.node, now, WIDE).expect("it asks its copies what they have");
+    let batch = engine.gather(copy.node, now, WIDE, usize::MAX).expect("it asks its copies what they have");
     let nothing = MessageResponse::Promise { applied: 0, committed: 0, effects: Vec::new() };
     let answers = vec![nothing; state.ranges.len()];
     engine.handle_responses(copy.node, &batch, &Reply { view: state.applied, answers }, now);

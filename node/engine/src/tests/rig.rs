@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 
 use crate::{
-    Block, Engine, Executed, Now, Options, Outcome, Page, StubWrite,
+    Block, Engine, Executed, Now, Options, Outcome, Page, StubWrite, WalkLimits,
     policy::{self, UNCACHED},
     records::stub,
 };
@@ -318,7 +318,7 @@ impl Rig {
             bytes_max: u32::MAX,
             content: ScanContent::Full,
         };
-        self.engine.scan(&request, self.now, &|| false).expect("the namespace is there")
+        self.engine.scan(&request, None, self.now, &|| false).expect("the namespace is there")
     }
 
     /// Scans page by page, and returns all matching keys in hash order.
@@ -335,7 +335,8 @@ impl Rig {
 
     pub(super) fn remove(&self, pattern: Option<&str>, tags: &[&str]) -> u64 {
         let request = RemoveRequest { selection: self.selection(pattern), tags: tags.to_vec() };
-        let removal = self.engine.remove(&request, self.now, &|| false).expect("the namespace is there");
+        let removal =
+            self.engine.remove(None, &request, self.now, WalkLimits::whole(&|| false)).expect("the namespace is there");
         assert_eq!(removal.done.len(), self.state.ranges.len());
         removal.removed
     }

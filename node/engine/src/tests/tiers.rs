@@ -9,7 +9,7 @@ use ringhold_model::{
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::{
-    Item, Options, Outcome, RecordLocation, Rows, StubWrite,
+    Item, Options, Outcome, RecordLocation, Rows, StubWrite, WalkLimits,
     eviction::LargeInUse,
     records::{Deletion, stub::to_bytes},
     table::Shortage,
@@ -174,7 +174,7 @@ fn a_dirty_record_stays_in_memory_until_it_is_flushed() {
     let value = written(9);
     assert!(matches!(rig.set(&keys[3], &New::value(value.as_bytes())), Outcome::Failed(Fault::Overloaded)));
     let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash(&keys[1]) };
-    assert_eq!((rig.engine.dirty_count(), rig.engine.lacks_journal(location)), (3, true));
+    assert_eq!((rig.engine.dirty_count(), rig.engine.is_unwritten(location)), (3, true));
     let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
     assert_eq!((record.block.value(), record.row.seq), (TEXT.as_bytes(), 1));
     // A record that was overwritten during the flush stays dirty.
@@ -217,12 +217,18 @@ fn a_removal_stops_where_too_many_rows_wait_to_be_removed_and_forgets_none() {
         let mut rig = Rig::new(unlimited());
         (0..count).for_each(|n| rig.put(&format!("k{n}"), make(n % 100).as_bytes()));
         let request = RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() };
-        let removal = rig.engine.remove(&request, rig.now, &|| false).unwrap();
+        let step = || rig.engine.remove(None, &request, rig.now, WalkLimits::whole(&|| false)).unwrap();
+        let mut removal = step();
+        let mut removed = removal.removed;
+        while removal.removed > 0 {
+            removal = step();
+            removed += removal.removed;
+        }
         if rows == Rows::Journal {
             delete_rows(&rig);
         }
         let dropped = rig.engine.take_dropped(rows, 2 * count as usize).len() as u64;
-        assert_eq!((dropped, dropped + rig.stats().items), (removal.removed, count));
+        assert_eq!((dropped, dropped + rig.stats().items), (removed, count));
         assert!(!removal.unfinished.is_empty());
     }
 }
@@ -274,7 +280,7 @@ fn a_record_that_expires_before_its_row_is_written_still_ends_the_previous_row()
     rig.apply();
     rig.set("k", &New { ttl: Ttl::Millis(5), ..New::value(written(2).as_bytes()) });
     let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
-    assert!(rig.engine.needs_previous_row(location));
+    assert!(rig.engine.defers_rows(DEFAULT) && rig.engine.is_unwritten(location));
     rig.advance(5_000);
     assert_eq!(rig.engine.unwritten(location, rig.now).pop().map(|record| record.ttl_ms), Some(Some(0)));
     rig.settle();
@@ -323,7 +329,7 @@ fn an_invalidated_write_needs_the_journal_until_the_older_row_is_hidden_or_delet
         let mut rig = Rig::new(unlimited());
         rig.put("k", unwritten(1).as_bytes());
         let request = RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() };
-        assert_eq!(rig.engine.remove(&request, rig.now, &|| false).unwrap().removed, 1);
+        assert_eq!(rig.engine.remove(None, &request, rig.now, WalkLimits::whole(&|| false)).unwrap().removed, 1);
         let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
         let record = rig.engine.unwritten(location, rig.now).pop().expect("the journal lacks it");
         assert!(record.is_dirty && record.has_expired());

@@ -12,7 +12,7 @@ use ringhold_model::wire::{
 };
 
 use super::rig::{New, Rig, unlimited};
-use crate::{Options, Outcome};
+use crate::{Options, Outcome, WalkLimits};
 
 #[test]
 fn a_cursor_walk_gives_each_stable_key_exactly_once_while_others_come_and_go() {
@@ -71,7 +71,7 @@ fn walks_and_writes_run_side_by_side() {
                 bytes_max: u32::MAX,
                 content: ScanContent::Info,
             };
-            assert_eq!(rig.engine.scan(&request, now, &|| false).unwrap().items.len(), 1_000);
+            assert_eq!(rig.engine.scan(&request, None, now, &|| false).unwrap().items.len(), 1_000);
         }
         done.store(true, SeqCst);
     });
@@ -95,15 +95,15 @@ fn a_stopped_walk_ends_with_its_current_lock_acquisition() {
     for n in [1, 2, 5] {
         let asked = Cell::new(0);
         let request = FirstKeysRequest { selection: selection.clone(), keys_max: 10 };
-        let first = rig.engine.first_keys(&request, rig.now, &stop_at(n, &asked));
+        let first = rig.engine.first_keys(&request, true, rig.now, WalkLimits::whole(&stop_at(n, &asked)));
         assert_eq!((first.map(|first| first.total), asked.take()), (Err(Fault::DeadlinePassed), n));
-        let count = rig.engine.count(&selection, rig.now, &stop_at(n, &asked));
+        let count = rig.engine.count(&selection, rig.now, WalkLimits::whole(&stop_at(n, &asked)));
         assert_eq!((count.map(|count| count.total), asked.take()), (Err(Fault::DeadlinePassed), n));
         let request = SurveyRequest { selection: selection.clone(), records_max: u64::MAX };
         let survey = rig.engine.survey(&request, rig.now, &stop_at(n, &asked)).unwrap().survey;
         assert!(asked.take() == n && survey.looked_at <= u64::from(n) * 256, "{}", survey.looked_at);
     }
-    assert_eq!(rig.engine.count(&selection, rig.now, &|| false).unwrap().total, 5_000);
+    assert_eq!(rig.engine.count(&selection, rig.now, WalkLimits::whole(&|| false)).unwrap().total, 5_000);
 }
 
 #[test]
@@ -122,7 +122,7 @@ fn keys_are_found_by_tag_and_those_of_a_removal_before_it() {
     ] {
         let request =
             TaggedKeysRequest { selection: rig.selection(pattern), tags: tags.clone(), is_union, keys_max: 2 };
-        let found = rig.engine.tagged_keys(&request, rig.now, &|| false).unwrap();
+        let found = rig.engine.tagged_keys(&request, rig.now, WalkLimits::whole(&|| false)).unwrap();
         let found_keys: Vec<&str> = found.keys.iter().map(|key| &**key).collect();
         assert_eq!((found_keys, found.total), (keys, total), "{pattern:?} {tags:?}");
     }
@@ -144,7 +144,7 @@ fn a_stopped_page_returns_the_hash_to_resume_at() {
             bytes_max: u32::MAX,
             content: ScanContent::Info,
         };
-        let page = rig.engine.scan(&request, rig.now, &|| true).unwrap();
+        let page = rig.engine.scan(&request, None, rig.now, &|| true).unwrap();
         assert!(page.items.len() <= 256 && page.next_hash.is_none_or(|next| next > from_hash), "it gets on");
         (seen, next, pages) = (seen + page.items.len(), page.next_hash, pages + 1);
     }
@@ -161,13 +161,14 @@ fn a_stopped_removal_reports_the_ranges_that_it_has_finished() {
     let mut left = 5_000;
     for (pattern, tags) in [(Some("*"), vec![]), (None, vec!["red"])] {
         let request = RemoveRequest { selection: rig.selection(pattern), tags };
-        let removal = rig.engine.remove(&request, rig.now, &stop_at(12, &Cell::new(0))).unwrap();
+        let removal =
+            rig.engine.remove(None, &request, rig.now, WalkLimits::whole(&stop_at(12, &Cell::new(0)))).unwrap();
         assert!(removal.removed > 0 && removal.removed < 2_000, "{}", removal.removed);
         left -= removal.removed;
         assert!(!removal.done.is_empty() && removal.done.len() < rig.state.ranges.len(), "{:?}", removal.done);
         let mut done = rig.selection(None);
         done.ranges.retain(|wanted| removal.done.contains(&wanted.range));
-        assert_eq!(rig.engine.count(&done, rig.now, &|| false).unwrap().total, 0);
+        assert_eq!(rig.engine.count(&done, rig.now, WalkLimits::whole(&|| false)).unwrap().total, 0);
         assert_eq!(rig.stats().items, left);
     }
     assert_eq!(rig.remove(None, &["red"]), left);
@@ -187,7 +188,7 @@ fn a_waiting_thread_gets_a_shard_before_a_walk_locks_it_again() {
         is_over.load(SeqCst)
     };
     let mut waited: Vec<u32> = thread::scope(|scope| {
-        scope.spawn(|| while rig.engine.count(&selection, rig.now, &hold).is_ok() {});
+        scope.spawn(|| while rig.engine.count(&selection, rig.now, WalkLimits::whole(&hold)).is_ok() {});
         let wait = || {
             let before = holds.load(SeqCst);
             drop(rig.engine.shards[0].lock());
@@ -212,7 +213,7 @@ fn a_record_that_may_need_a_whole_frame_has_a_page_of_its_own() {
     while let Some(from_hash) = next {
         let (selection, content) = (rig.selection(None), ScanContent::Full);
         let request = ScanRequest { selection, from_hash, records_max: 1_000, bytes_max: 4 << 20, content };
-        let page = rig.engine.scan(&request, rig.now, &|| false).unwrap();
+        let page = rig.engine.scan(&request, None, rig.now, &|| false).unwrap();
         lengths.push(page.items.len());
         next = page.next_hash;
     }
@@ -233,7 +234,7 @@ fn a_page_stops_at_its_bytes_but_has_at_least_one_record() {
             bytes_max,
             content: ScanContent::Full,
         };
-        assert_eq!(rig.engine.scan(&request, rig.now, &|| false).unwrap().items.len(), expected, "{bytes_max}");
+        assert_eq!(rig.engine.scan(&request, None, rig.now, &|| false).unwrap().items.len(), expected, "{bytes_max}");
     }
 }
 
@@ -266,7 +267,10 @@ fn a_removal_takes_records_that_are_changed_while_it_runs() {
         false
     };
     let request = RemoveRequest { selection: rig.selection(None), tags: vec!["red"] };
-    assert_eq!(rig.engine.remove(&request, rig.now, &increment_if_present).unwrap().removed, 1);
+    assert_eq!(
+        rig.engine.remove(None, &request, rig.now, WalkLimits::whole(&increment_if_present)).unwrap().removed,
+        1
+    );
 }
 
 #[test]
@@ -309,9 +313,11 @@ fn the_keys_of_a_tag_and_the_number_of_all_keys_are_found_without_a_walk() {
     rig.advance(10);
     let request =
         TaggedKeysRequest { selection: rig.selection(None), tags: vec!["t", "u"], is_union: true, keys_max: 1 };
-    let (first, cost) = with_cost(&rig, || rig.engine.tagged_keys(&request, rig.now, &|| false).unwrap());
+    let (first, cost) =
+        with_cost(&rig, || rig.engine.tagged_keys(&request, rig.now, WalkLimits::whole(&|| false)).unwrap());
     assert_eq!((first.total, first.keys, cost), (2, vec!["a".into()], 0));
-    let count = |rig: &Rig| rig.engine.count(&rig.selection(None), rig.now, &|| false).unwrap().total;
+    let count =
+        |rig: &Rig| rig.engine.count(&rig.selection(None), rig.now, WalkLimits::whole(&|| false)).unwrap().total;
     let (total, cost) = with_cost(&rig, || count(&rig));
     assert!(total == 2_002 && cost <= 8, "{total} keys, {cost} looks");
     let ttl = Ttl::ThenStale { ttl_ms: Some(10), stale_ms: 1_000 };

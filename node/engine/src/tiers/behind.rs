@@ -37,7 +37,8 @@ impl Engine {
     }
 
     /// Returns the number of dirty records on this node, as primary or replica.
-    pub fn dirty_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn dirty_count(&self) -> usize {
         self.shared.dirty.locations().len()
     }
 
@@ -67,11 +68,6 @@ impl Engine {
     pub fn leads(&self, location: RecordLocation) -> bool {
         let shard = self.shard_of(location.hash).lock();
         shard.parts[shard.part_index(&self.shared, location.hash)].range.is_primary()
-    }
-
-    /// Returns whether a location has a dirty record that is not in the journal yet.
-    pub fn lacks_journal(&self, location: RecordLocation) -> bool {
-        self.is_dirty(location) && self.shared.local.is_unwritten(location)
     }
 
     /// Returns at most `max` locations of a backend that have been dirty since `until_ms` or earlier, in ascending

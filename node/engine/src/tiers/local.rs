@@ -81,12 +81,6 @@ impl Engine {
         self.shared.local.has_deferred.load(Relaxed)
     }
 
-    /// Returns whether a write at this location may have been acknowledged without its local row. The key's previous
-    /// row must then stay until it is overwritten, or a crash would lose the whole item.
-    pub fn needs_previous_row(&self, location: RecordLocation) -> bool {
-        self.defers_rows(location.namespace) && self.is_unwritten(location)
-    }
-
     /// Returns whether this node leads a location's range, and another replica is in sync.
     pub fn leads_with_replica(&self, location: RecordLocation) -> bool {
         let shard = self.shard_of(location.hash).lock();
@@ -255,21 +249,10 @@ impl Engine {
         true
     }
 
-    /// Returns whether a record refers, or may soon refer, to the local row with this stamp.
-    pub fn names_row(&self, location: RecordLocation, key: &str, row: Version) -> bool {
-        self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
-            match shard.slots.get(at).block().stub() {
-                Some(stub) => stub.stamp == row,
-                // The record has no stub yet, but may get one for this row when `settle` is called, so the row must
-                // stay.
-                None => self.shared.local.has(location.backend),
-            }
-        })
-    }
-
-    /// Like [`Engine::names_row`], for a row in the folder of the write-through and write-behind items (`in_tiers`) or in that of
-    /// the other items. A record refers only to rows in its own folder.
-    pub fn names_row_in_folder(&self, location: RecordLocation, key: &str, row: Version, in_tiers: bool) -> bool {
+    /// Returns whether a record refers, or may soon refer, to the local row with this stamp. The row is in the folder of
+    /// the write-through and write-behind items (`in_tiers`) or in that of the other items, and a record refers only to
+    /// rows in its own folder.
+    pub fn names_row(&self, location: RecordLocation, key: &str, row: Version, in_tiers: bool) -> bool {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
             let block = shard.slots.get(at).block();
             // A newer row is from a write that was interrupted. It has overwritten the record's own row, so the item needs it.

@@ -35,14 +35,12 @@ impl Engine {
     }
 
     /// Returns this node's membership in a range, if it has one.
-    #[doc(hidden)]
     pub fn membership(&self, range: RangeId) -> Option<ringhold_model::MembershipId> {
         let shard = self.shard_of(self.start_of(range)).lock();
         shard.parts[shard.part_of(range)].range.member().map(|member| member.membership)
     }
 
     /// Returns whether a range accepts no restored record yet, because [`Engine::step`] must first free older ones.
-    #[doc(hidden)]
     pub fn is_wiping(&self, range: RangeId) -> bool {
         let shard = self.shard_of(self.start_of(range)).lock();
         shard.parts[shard.part_of(range)].range.is_wiping()
@@ -79,7 +77,6 @@ impl Engine {
     }
 
     /// Returns whether this node knows all writes at a location to be committed.
-    #[doc(hidden)]
     pub fn is_committed(&self, location: RecordLocation) -> bool {
         let shard = self.shard_of(location.hash).lock();
         shard.parts[shard.part_index(&self.shared, location.hash)].range.uncommitted(location.hash, |_| true).is_none()

@@ -4,7 +4,7 @@ use std::{cmp::Reverse, ops::ControlFlow};
 
 use ringhold_model::wire::{Fault, LargeKey, LargestKeysReply, LargestKeysRequest};
 
-use super::selection::Stop;
+use super::selection::{Stop, WalkLimits};
 use crate::table::{Commit, Engine, Now};
 
 /// The most keys that one scan returns.
@@ -24,7 +24,7 @@ impl Engine {
             keys.sort_by_key(|key| Reverse(key.bytes));
             keys.truncate(keys_max);
         };
-        let mut selected = self.select(&request.selection, stop)?;
+        let mut selected = self.select(&request.selection, WalkLimits::whole(stop))?;
         let (reply, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
             let (mut reply, mut bytes_to_beat) = (LargestKeysReply::default(), 0);
             self.walk(selected, 0, now, &mut |shard, _, found, _| {

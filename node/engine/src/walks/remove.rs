@@ -62,33 +62,18 @@ impl Engine {
     ///
     /// A record is removed even if it has changed since the removal began, because a change such as `INCR` derives the
     /// new value from the data that is being invalidated.
-    pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
-        self.remove_for(None, request, now, stop)
-    }
-
-    /// Like [`Engine::remove`], and remembers the client that has asked for it.
-    pub fn remove_for(
-        &self,
-        client: Option<&Attribution<'_>>,
-        request: &RemoveRequest<'_>,
-        now: Now,
-        stop: Stop<'_>,
-    ) -> Result<Removal, Fault> {
-        self.remove_within(client, request, now, WalkLimits::whole(stop))
-    }
-
-    /// Like [`Engine::remove_for`], possibly as one step. A step that removes many records may finish no range.
-    pub fn remove_within(
+    ///
+    /// The removal is one step, which may finish no range if it removes many records. It remembers `client` as its cause.
+    pub fn remove(
         &self,
         client: Option<&Attribution<'_>>,
         request: &RemoveRequest<'_>,
         now: Now,
         limits: WalkLimits<'_>,
     ) -> Result<Removal, Fault> {
-        let mut selected = self.select_within(&request.selection, limits)?;
+        let mut selected = self.select(&request.selection, limits)?;
         let selector = Selector { pattern: request.selection.pattern, tags: request.tags.clone() };
-        let extent = if selected.is_step() { Extent::Step } else { Extent::Whole };
-        let mut sweeps = [self.new_sweep(&selector, client, extent)?];
+        let mut sweeps = [self.new_sweep(&selector, client, Extent::Step)?];
         self.sweep(&mut selected, &mut sweeps, now);
         let [Sweep { removed, mut full, without_lease, .. }] = sweeps;
         full.extend(without_lease.iter().copied());
@@ -98,7 +83,7 @@ impl Engine {
         Ok(Removal { removed, done, unfinished: full.into_iter().collect(), commit })
     }
 
-    /// Like [`Engine::remove_for`] for each of several selectors, but checks the ranges only once. A selector that would
+    /// Like [`Engine::remove`] for each of several selectors, but checks the ranges only once. A selector that would
     /// delay the others is left unfinished. Returns the removal of them all, and the result of each.
     pub fn remove_shared(
         &self,
@@ -109,7 +94,7 @@ impl Engine {
         if request.selectors.len() > SELECTORS_MAX {
             return Err(Fault::Malformed);
         }
-        let mut selected = self.select(&request.selection, stop)?;
+        let mut selected = self.select(&request.selection, WalkLimits::whole(stop))?;
         let sweeps = request.selectors.iter().map(|(own, client)| self.new_sweep(own, client.as_ref(), Extent::Shared));
         let mut sweeps = sweeps.collect::<Result<Vec<_>, _>>()?;
         self.sweep(&mut selected, &mut sweeps, now);
@@ -125,7 +110,7 @@ impl Engine {
     /// Frees the records of earlier generations, and counts those that the clear at log index `selection.view` removed.
     /// If it is stopped, it reports only the ranges that it has finished.
     pub fn purge(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Purge, Fault> {
-        let mut selected = self.select(selection, stop)?;
+        let mut selected = self.select(selection, WalkLimits::whole(stop))?;
         let (number, generation) = (selected.info.number, selected.info.generation);
         let mut removed = 0;
         for shard in &self.shards {

@@ -87,19 +87,9 @@ impl Engine {
 
     /// Returns a page of records, which are shared rather than copied. Locks are held only briefly, whatever the page
     /// size. If the scan is stopped, the page ends early.
-    pub fn scan(&self, request: &ScanRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Page, Fault> {
-        self.scan_tagged(request, None, now, stop)
-    }
-
-    /// Like [`Engine::scan`], optionally only for the records that carry a tag.
-    pub fn scan_tagged(
-        &self,
-        request: &ScanRequest<'_>,
-        tag: Option<&str>,
-        now: Now,
-        stop: Stop<'_>,
-    ) -> Result<Page, Fault> {
-        let mut selected = self.select(&request.selection, stop)?;
+    /// With a `tag`, it returns only the records that carry it.
+    pub fn scan(&self, request: &ScanRequest<'_>, tag: Option<&str>, now: Now, stop: Stop<'_>) -> Result<Page, Fault> {
+        let mut selected = self.select(&request.selection, WalkLimits::whole(stop))?;
         selected.tag = tag;
         let mut page = PartialPage { request, items: Vec::new(), bytes: 0, next_hash: None };
         let first = self.shard_number(request.from_hash);
@@ -161,19 +151,15 @@ impl Engine {
     }
 
     /// Returns the first matching keys in key order, and the total count. Memory use is bounded by `keys_max`.
-    pub fn first_keys(&self, request: &FirstKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
-        self.first_keys_within(request, true, now, WalkLimits::whole(stop))
-    }
-
-    /// Like [`Engine::first_keys`], possibly as one step. Unless `is_counted` is set, the total is only a lower bound.
-    pub fn first_keys_within(
+    /// Unless `is_counted` is set, the total is only a lower bound.
+    pub fn first_keys(
         &self,
         request: &FirstKeysRequest<'_>,
         is_counted: bool,
         now: Now,
         limits: WalkLimits<'_>,
     ) -> Result<FirstKeys, Fault> {
-        let mut selected = self.select_within(&request.selection, limits)?;
+        let mut selected = self.select(&request.selection, limits)?;
         self.first_of(&mut selected, request.keys_max, |number, selected, first| {
             if self.skip_without_matches(number, selected, now) {
                 return ControlFlow::Continue(());
@@ -197,19 +183,14 @@ impl Engine {
 
     /// Like [`Engine::first_keys`], for the records that carry any of the tags, found through the tag index. If
     /// `is_union` is set and there is a pattern, records that match only the pattern count too.
-    pub fn tagged_keys(&self, request: &TaggedKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
-        self.tagged_keys_within(request, now, WalkLimits::whole(stop))
-    }
-
-    /// Like [`Engine::tagged_keys`], possibly as one step.
-    pub fn tagged_keys_within(
+    pub fn tagged_keys(
         &self,
         request: &TaggedKeysRequest<'_>,
         now: Now,
         limits: WalkLimits<'_>,
     ) -> Result<FirstKeys, Fault> {
         let is_union = request.is_union && request.selection.pattern.is_some();
-        let mut selected = self.select_within(&request.selection, limits)?;
+        let mut selected = self.select(&request.selection, limits)?;
         self.first_of(&mut selected, request.keys_max, |number, selected, first| {
             if is_union {
                 self.search_all(number, selected, now, &mut |shard, found, _| {
@@ -242,13 +223,8 @@ impl Engine {
     }
 
     /// Counts the live records that match. Without a pattern, this usually reads only per-range counters.
-    pub fn count(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Count, Fault> {
-        self.count_within(selection, now, WalkLimits::whole(stop))
-    }
-
-    /// Like [`Engine::count`], possibly as one step.
-    pub fn count_within(&self, selection: &Selection<'_>, now: Now, limits: WalkLimits<'_>) -> Result<Count, Fault> {
-        let mut selected = self.select_within(selection, limits)?;
+    pub fn count(&self, selection: &Selection<'_>, now: Now, limits: WalkLimits<'_>) -> Result<Count, Fault> {
+        let mut selected = self.select(selection, limits)?;
         let (total, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
             let mut total = 0;
             self.each_shard(selected, |number, selected| {

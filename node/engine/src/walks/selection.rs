@@ -106,15 +106,7 @@ impl Served {
 }
 
 impl Engine {
-    pub(crate) fn select<'a>(&self, selection: &Selection<'_>, stop: Stop<'a>) -> Result<Selected<'a>, Fault> {
-        self.select_within(selection, WalkLimits::whole(stop))
-    }
-
-    pub(crate) fn select_within<'a>(
-        &self,
-        selection: &Selection<'_>,
-        limits: WalkLimits<'a>,
-    ) -> Result<Selected<'a>, Fault> {
+    pub(crate) fn select<'a>(&self, selection: &Selection<'_>, limits: WalkLimits<'a>) -> Result<Selected<'a>, Fault> {
         let view = self.view.load();
         let info = view.space(selection.namespace, selection.backend).ok_or(Fault::UnknownNamespace)?;
         let keys = KeyFilter::parse(selection.pattern)?;
@@ -425,11 +417,6 @@ impl Selected<'_> {
         if self.locks.is_multiple_of(LOCKS_IN_A_ROW) {
             thread::yield_now();
         }
-    }
-
-    /// Whether the walk is one step of a longer one.
-    pub(crate) fn is_step(&self) -> bool {
-        self.limits.is_step_over.is_some()
     }
 
     fn has_ended_step(&self) -> bool {

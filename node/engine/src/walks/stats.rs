@@ -60,7 +60,7 @@ impl Engine {
     }
 
     /// Frees all expired records.
-    pub fn free_due(&self, now: Now) {
+    pub(crate) fn free_due(&self, now: Now) {
         loop {
             let mut budget = EXAMINED_MAX;
             self.expire_some(now.mono_ms, &mut budget);

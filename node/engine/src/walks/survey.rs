@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{Amount, Fault, Survey, SurveyRequest, TTL_BUCKETS},
 };
 
-use super::selection::{Selected, Stop};
+use super::selection::{Selected, Stop, WalkLimits};
 use crate::table::{Commit, Engine, Now, PREFIXES_MAX, Shard, Shared, prefix_of};
 
 /// The maximum number of distinct key prefixes in one survey. Once that many are found, all further prefixes are
@@ -46,7 +46,7 @@ impl Engine {
     /// Surveys records until `records_max` have been seen or the walk is stopped. The result is then extrapolated to
     /// the total, which the per-range counters provide.
     pub fn survey(&self, request: &SurveyRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Surveyed, Fault> {
-        let mut selected = self.select(&request.selection, stop)?;
+        let mut selected = self.select(&request.selection, WalkLimits::whole(stop))?;
         let (survey, done, commit) = self.repeat_until_stable(&mut selected, |selected| {
             let (mut totals, mut is_full) = (Totals { stem: stem_of(selected), ..Totals::default() }, false);
             self.walk(selected, 0, now, &mut |shard, _, found, _| {

@@ -31,7 +31,6 @@ const SHARED_LEAVES_MAX: u32 = 512;
 /// How much work a sweep may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Extent {
-    Whole,
     /// One step of a longer removal.
     Step,
     /// One selector of a shared removal.
@@ -132,7 +131,7 @@ impl Engine {
             }
             match sweep.extent {
                 Extent::Shared => sweep.has_given_up = flow.is_break(),
-                Extent::Whole | Extent::Step => flow?,
+                Extent::Step => flow?,
             }
         }
         ControlFlow::Continue(())
@@ -226,7 +225,6 @@ impl Sweep<'_> {
     /// Returns `Break` if the sweep has done as much as it may.
     fn check_extent(&self) -> ControlFlow<()> {
         let is_over = match self.extent {
-            Extent::Whole => false,
             Extent::Step => self.removed >= DELETES_PER_STEP || self.rows >= ROWS_PER_STEP,
             Extent::Shared => self.removed >= SHARED_DELETES_MAX || self.leaves > SHARED_LEAVES_MAX,
         };

@@ -55,8 +55,8 @@ pub(in crate::tiering) async fn sweep_located(
     // An interrupted write may have left a newer row, which must go too unless the key still has a record (rule R3).
     let widened = |(location, (key, stamp)): &LocatedRow| {
         let any = newest(*stamp);
-        let is_unused = of != Rows::Journal
-            && !engine.names_row_in_folder(*location, &key.key, any.number, is_separate(&key.namespace));
+        let is_unused =
+            of != Rows::Journal && !engine.names_row(*location, &key.key, any.number, is_separate(&key.namespace));
         (key.clone(), if is_unused { any } else { *stamp })
     };
     let orphans: Vec<_> = orphans.into_iter().map(widened).collect();
@@ -78,7 +78,7 @@ async fn lock_orphans<'a>(
     let (state, standby_ranges) = (tiering.base.control.state(), tiering.standby_ranges.lock());
     let is_orphan = |(location, (key, stamp)): &&LocatedRow| {
         let is_named = match of {
-            Rows::Of(_) => engine.names_row_in_folder(*location, &key.key, stamp.number, is_separate(&key.namespace)),
+            Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number, is_separate(&key.namespace)),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
         };
         stamp.cluster != cluster

@@ -167,7 +167,7 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether this node, as the primary, may order internal effects such as expiries and evictions. Client
     /// writes also need the range to be [open](Range::is_open).
-    pub fn may_order(&self) -> bool {
+    pub(crate) fn may_order(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| lead.phase != Phase::CollectingPromises) && !self.is_wiping()
     }
 
@@ -189,14 +189,14 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether the tail has room for an expiry or eviction. For those, the tail may grow to twice the size at
     /// which client writes are refused.
-    pub fn has_spare_room(&self) -> bool {
+    pub(crate) fn has_spare_room(&self) -> bool {
         self.tail.len() < 2 * TAIL_MAX && self.tail_bytes < 2 * TAIL_BYTES_MAX
     }
 
     /// Returns whether the tail has room for an eviction that frees memory at a full replica. The tail may grow
     /// furthest for these evictions, because the replica may need many small records evicted before it can accept the
     /// writes that are already in the tail.
-    pub fn has_last_room(&self) -> bool {
+    pub(crate) fn has_last_room(&self) -> bool {
         self.tail.len() < 64 * TAIL_MAX && self.tail_bytes < 4 * TAIL_BYTES_MAX
     }
 
@@ -207,7 +207,7 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether this node is the primary and the range has other members. Only then are new effects kept and
     /// sent.
-    pub fn has_peers(&self) -> bool {
+    pub(crate) fn has_peers(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| !lead.peers.is_empty())
     }
 
@@ -235,11 +235,6 @@ impl<E: Keyed> Range<E> {
         self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(is_moving))
     }
 
-    /// An alias of [`Range::may_propose`].
-    pub fn may_wish(&self) -> bool {
-        self.may_propose()
-    }
-
     /// Returns the membership proposals that are due now.
     pub fn proposals(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
         let (range, epoch, committed) = (self.id(), self.epoch, self.committed);
@@ -250,11 +245,6 @@ impl<E: Keyed> Range<E> {
             }
             (peer.retiring == Retiring::Done).then_some(MembershipProposal::Removed(change))
         })
-    }
-
-    /// An alias of [`Range::proposals`].
-    pub fn wishes(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
-        self.proposals()
     }
 
     /// Advances the takeover and the commit position as far as the members' responses allow.

@@ -25,7 +25,7 @@ impl<E: Keyed> Range<E> {
 
     /// Handles a pending member's confirmation that it has wiped the range and starts after `start`. `range_bits`
     /// determines the hash of the first chunk.
-    pub fn on_begun(&mut self, from: Addressee, start: u64, range_bits: u8, outputs: &mut Vec<Output>) {
+    pub(crate) fn on_begun(&mut self, from: Addressee, start: u64, range_bits: u8, outputs: &mut Vec<Output>) {
         let first = range_start(self.id(), range_bits);
         let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded) else { return };
         let Some(fill) = peer.fill.as_mut().filter(|fill| fill.start == start) else { return };
@@ -57,7 +57,7 @@ impl<E: Keyed> Range<E> {
     /// If the digests are equal, the member must acknowledge every effect from now on, and becomes in-sync once Raft
     /// has promoted it (rule C1). Otherwise the comparison is retried after a pause, and repeated mismatches restart
     /// the fill.
-    pub fn on_compared(&mut self, from: Addressee, is_equal: bool, outputs: &mut Vec<Output>) -> bool {
+    pub(crate) fn on_compared(&mut self, from: Addressee, is_equal: bool, outputs: &mut Vec<Output>) -> bool {
         let Some(peer) = self.known_peer(from) else { return false };
         let Some(fill) = &mut peer.fill else { return false };
         fill.is_in_flight = false;
@@ -95,7 +95,7 @@ impl<E: Keyed> Range<E> {
     /// Requests a member's promise again, because its response held only some of the effects that this primary lacks.
     /// The request is repeated at once if the response brought any effects, and otherwise at the next [timer
     /// tick](Range::nudge).
-    pub fn ask_again(&mut self, from: Addressee, has_effects: bool, outputs: &mut Vec<Output>) {
+    pub(crate) fn ask_again(&mut self, from: Addressee, has_effects: bool, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.peer_of(from).filter(|peer| !peer.has_responded) {
             peer.is_handshake_sent = false;
             peer.is_paused = !has_effects;
@@ -105,21 +105,21 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether the primary still waits for this member's promise. Only then may the effects in the promise be
     /// applied.
-    pub fn awaits_promise(&self, from: Addressee) -> bool {
+    pub(crate) fn awaits_promise(&self, from: Addressee) -> bool {
         let is_that_peer = |peer: &&Peer| peer.member.is(from.member) && peer.is_in_sync && !peer.has_responded;
         self.epoch == from.epoch
             && self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(|peer| is_that_peer(&peer)))
     }
 
     /// Handles a replica's confirmation that it no longer serves reads (rule C3).
-    pub fn on_retired(&mut self, from: Addressee) {
+    pub(crate) fn on_retired(&mut self, from: Addressee) {
         if let Some(peer) = self.peer_of(from) {
             peer.retiring = Retiring::Done;
         }
     }
 
     /// Handles a member's refusal by rewinding to the right position, pausing, or both.
-    pub fn on_refusal(&mut self, from: Addressee, refusal: Refusal, outputs: &mut Vec<Output>) {
+    pub(crate) fn on_refusal(&mut self, from: Addressee, refusal: Refusal, outputs: &mut Vec<Output>) {
         let Some(peer) = self.peer_of(from) else { return };
         match refusal {
             // Either a new cluster state is about to arrive, or the member is still wiping the range. The message is

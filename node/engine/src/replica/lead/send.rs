@@ -57,7 +57,7 @@ pub enum Next {
 impl<E: Keyed> Range<E> {
     /// Returns the membership and epoch for messages to `node`. Returns `None` if `node` is not a member, or this node
     /// is not the primary.
-    pub fn addressee(&self, node: NodeId) -> Option<Addressee> {
+    pub(crate) fn addressee(&self, node: NodeId) -> Option<Addressee> {
         let peer = self.lead.as_ref()?.peers.iter().find(|peer| peer.member.node == node)?;
         Some(Addressee { member: peer.member, epoch: self.epoch })
     }
@@ -72,7 +72,7 @@ impl<E: Keyed> Range<E> {
 
     /// Returns whether `node` is in sync, has acknowledged effect `seq`, and is not paused, so that a new effect would
     /// be sent to it at once.
-    pub fn has_taken(&self, node: NodeId, seq: u64) -> bool {
+    pub(crate) fn has_taken(&self, node: NodeId, seq: u64) -> bool {
         let has = |peer: &Peer| {
             peer.member.node == node && peer.is_in_sync && peer.has_responded && !peer.is_paused && peer.acked >= seq
         };
@@ -86,7 +86,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Returns the effects that the in-sync member `node` has not acknowledged yet.
-    pub fn untaken(&self, node: NodeId) -> impl Iterator<Item = &E> {
+    pub(crate) fn untaken(&self, node: NodeId) -> impl Iterator<Item = &E> {
         let is_that_peer = |peer: &&Peer| peer.member.node == node && peer.is_in_sync && peer.has_responded;
         let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(is_that_peer);
         let from = peer.map_or(self.tail.len(), |peer| self.index_after(peer.acked));
@@ -151,12 +151,12 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Returns whether a chunk is ready to be sent to `node`.
-    pub fn wants_to_fill(&self, node: NodeId) -> bool {
+    pub(crate) fn wants_to_fill(&self, node: NodeId) -> bool {
         self.fills_from(node).is_some()
     }
 
     /// Returns the first hash of the next chunk for `node`, if a chunk is ready to be sent.
-    pub fn fills_from(&self, node: NodeId) -> Option<u64> {
+    pub(crate) fn fills_from(&self, node: NodeId) -> Option<u64> {
         let peer = self.lead.as_ref()?.peers.iter().find(|peer| peer.member.node == node)?;
         let fill = peer.fill.filter(|fill| !fill.is_in_flight && peer.has_responded && !peer.is_paused)?;
         fill.cursor
@@ -187,7 +187,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Resumes sending to a member after room has been made for it, or the dictionaries that it lacked have been queued.
-    pub fn retry_full(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
+    pub(crate) fn retry_full(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.lead.as_mut().and_then(|lead| lead.peer(node)).filter(|peer| peer.is_paused) {
             peer.is_paused = false;
             outputs.push(Output::Send(node));
@@ -195,7 +195,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Handles the loss of the connection to `node`: all unacknowledged messages will be sent again.
-    pub fn on_lost(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
+    pub(crate) fn on_lost(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.lead.as_mut().and_then(|lead| lead.peer(node)) {
             peer.forget_sent();
             peer.is_paused = false;

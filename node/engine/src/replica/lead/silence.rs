@@ -52,7 +52,7 @@ impl<E: Keyed> Range<E> {
     /// Shares what the ranges know about unresponsive nodes. Adds this range's late members to `found`, and copies each
     /// member's count of missed responses from `known`, which is the `found` of the previous pass over all ranges. An
     /// idle range sends no messages, so only those counts tell it that a member is unresponsive.
-    pub fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
+    pub(crate) fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
         for peer in self.lead.iter_mut().flat_map(|lead| &mut lead.peers).filter(|peer| peer.is_in_sync) {
             if peer.missed_nudges >= LATE_AFTER {
                 let most = found.entry(peer.member.node).or_default();
@@ -63,7 +63,7 @@ impl<E: Keyed> Range<E> {
     }
 
     /// Returns whether any member is late in this range.
-    pub fn has_late_members(&self) -> bool {
+    pub(crate) fn has_late_members(&self) -> bool {
         self.lead.iter().flat_map(|lead| &lead.peers).any(|peer| peer.missed_nudges >= LATE_AFTER)
     }
 

@@ -15,7 +15,7 @@ use super::{
     world::World,
 };
 use crate::{
-    CommitOutcome, Executed, GatherLimits, MembershipProposal, Outcome, Removal,
+    CommitOutcome, Executed, GatherLimits, MembershipProposal, Outcome, Removal, WalkLimits,
     tests::rig::{New, unlimited},
 };
 
@@ -199,7 +199,10 @@ impl World {
         let mut selection = self.selection(node, 0);
         selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
         let request = RemoveRequest { selection, tags: Vec::new() };
-        self.nodes[node].engine.remove(&request, self.now(), &|| false).expect("the namespace is there")
+        self.nodes[node]
+            .engine
+            .remove(None, &request, self.now(), WalkLimits::whole(&|| false))
+            .expect("the namespace is there")
     }
 
     pub(super) fn move_of(&self, range: usize, to: usize) -> Vec<Move> {

@@ -24,7 +24,7 @@ fn bodies() -> (World, Vec<(usize, Vec<u8>)>) {
         drop(world.set(0, &keys[round % 8], "1"));
         drop(world.execute(0, &keys[(round + 3) % 8], ringhold_model::wire::Action::Delete { n, when: vec![] }, false));
         for to in [1, 2] {
-            if let Some(batch) = world.nodes[0].engine.gather(id(to), world.now(), WIDE) {
+            if let Some(batch) = world.nodes[0].engine.gather(id(to), world.now(), WIDE, usize::MAX) {
                 let request: Request<'_> = decode(&batch.body).unwrap();
                 let mut response = None;
                 let write = |reply: &Reply<'_>| {
@@ -41,7 +41,7 @@ fn bodies() -> (World, Vec<(usize, Vec<u8>)>) {
     }
     world.hand_over(0, 1);
     world.apply_state_on_all();
-    if let Some(batch) = world.nodes[1].engine.gather(id(0), world.now(), WIDE) {
+    if let Some(batch) = world.nodes[1].engine.gather(id(0), world.now(), WIDE, usize::MAX) {
         bodies.push((0, batch.body.to_vec()));
     }
     (world, bodies)
@@ -80,7 +80,7 @@ fn a_chunk_whose_checksum_is_wrong_is_not_taken() {
     world.apply_state_on_all();
     world.exchange((0, 2));
     world.exchange((0, 2));
-    let batch = world.nodes[0].engine.gather(id(2), world.now(), WIDE).expect("a chunk");
+    let batch = world.nodes[0].engine.gather(id(2), world.now(), WIDE, usize::MAX).expect("a chunk");
     let mut request: Request<'_> = decode(&batch.body).unwrap();
     for message in &mut request.messages {
         if let Body::Chunk(chunk) = &mut message.body {

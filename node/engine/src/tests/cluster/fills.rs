@@ -2,7 +2,6 @@
 
 use ringhold_model::{
     RangeId,
-    cluster::ClusterState,
     config::CacheConfig,
     wire::{Action, decode},
 };
@@ -29,7 +28,10 @@ fn a_write_overtakes_the_chunks_of_other_ranges() {
     drop(world.set(1, &world.key_in(1, 0), "1"));
 
     let next = || {
-        let batch = world.nodes[1].engine.gather(id(2), world.now(), GatherLimits { bytes_max: 1, ..WIDE }).unwrap();
+        let batch = world.nodes[1]
+            .engine
+            .gather(id(2), world.now(), GatherLimits { bytes_max: 1, ..WIDE }, usize::MAX)
+            .unwrap();
         (batch.ranges().next().unwrap(), batch.fill_bytes > 0)
     };
     assert_eq!([next(), next()], [(RangeId(1), false), (RangeId(0), true)]);

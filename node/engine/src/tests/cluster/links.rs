@@ -47,7 +47,9 @@ impl World {
             return false;
         }
         let now = self.now();
-        let Some(batch) = self.nodes[from].engine.gather(super::log::id(to), now, limits) else { return false };
+        let Some(batch) = self.nodes[from].engine.gather(super::log::id(to), now, limits, usize::MAX) else {
+            return false;
+        };
         self.trace(|| format!("{from}>{to} sends {}", shown(&batch.body)));
         let applied_index = self.nodes[from].applied_index();
         self.link(pair).flights.push(Flight { applied_index, batch, reply: None });

@@ -27,7 +27,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Sends one pending message from one engine to another, and delivers the response.
 fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize), now: Now) {
     assert_ne!(from_at, to_at);
-    let batch = from.gather(id(to_at), now, GatherLimits { bytes_max: 1, ..WIDE }).expect("there is something");
+    let batch =
+        from.gather(id(to_at), now, GatherLimits { bytes_max: 1, ..WIDE }, usize::MAX).expect("there is something");
     let request: Request<'_> = decode(&batch.body).expect("it was encoded here");
     let mut response = Vec::new();
     let write = |reply: &Reply<'_>| {

@@ -291,8 +291,7 @@ fn a_node_that_stops_retires_its_replicas_and_knows_what_only_it_has() {
     world.put(1, &one, "1");
     world.nudge_all();
     let stops = &world.nodes[2].engine;
-    assert_eq!(stops.sole_copies(), []);
-    let changes = stops.retire_copies();
+    let changes = stops.retire_copies(|_| true);
     assert_eq!(
         changes.iter().map(|change| (change.range, change.member.node)).collect::<Vec<_>>(),
         [(RangeId(1), id(2))]
@@ -300,8 +299,7 @@ fn a_node_that_stops_retires_its_replicas_and_knows_what_only_it_has() {
     assert_eq!(world.get_at_replica(2, &one), Err(Fault::NotCommitted));
     world.log.propose(Command::Removed { changes }).unwrap();
     world.apply_state_on_all();
-    assert_eq!(world.nodes[1].engine.sole_copies(), [RangeId(1)]);
-    assert_eq!(world.nodes[1].engine.retire_copies().len(), 1, "of range 0");
+    assert_eq!(world.nodes[1].engine.retire_copies(|_| true).len(), 1, "of range 0");
     let progress = world.nodes[1].engine.progress(world.now());
     assert_eq!((progress.primaries, progress.copies, progress.pending, progress.taking_over), (1, 1, 0, 0));
     world.put(1, &one, "2");

@@ -11,7 +11,7 @@ use super::{
     log::{NODES, id},
     world::World,
 };
-use crate::{Outcome, Silences, tests::rig::New};
+use crate::{Outcome, Silences, WalkLimits, tests::rig::New};
 
 /// A number of timer ticks (`Engine::nudge`) that is more than enough for a member to count as unresponsive.
 const NUDGES: usize = 50;
@@ -52,7 +52,10 @@ impl World {
     fn counted(&mut self, node: usize) -> Option<(u64, bool)> {
         let mut selection = self.selection(node, 0);
         selection.ranges.retain(|wanted| wanted.range == RangeId(0));
-        let count = self.nodes[node].engine.count(&selection, self.now(), &|| false).expect("the namespace is there");
+        let count = self.nodes[node]
+            .engine
+            .count(&selection, self.now(), WalkLimits::whole(&|| false))
+            .expect("the namespace is there");
         (count.done == [RangeId(0)]).then_some((count.total, count.commit.is_some()))
     }
 

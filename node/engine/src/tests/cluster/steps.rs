@@ -13,7 +13,7 @@ use super::{
     requests::{number_in, poll},
     world::{Focus, Kind, World},
 };
-use crate::{GatherLimits, MembershipProposal, Page};
+use crate::{GatherLimits, MembershipProposal, Page, WalkLimits};
 
 /// The number of steps in one run.
 const STEPS: usize = 500;
@@ -229,7 +229,7 @@ impl World {
     /// Retires a node's replicas, as at shutdown. Half of the time, the node then fails to propose their removal from
     /// the layout.
     fn retire(&mut self, at: usize) {
-        let changes = self.nodes[at].engine.retire_copies();
+        let changes = self.nodes[at].engine.retire_copies(|_| true);
         if self.rng.one_in(2) {
             drop(self.log.propose(Command::Removed { changes }));
         }
@@ -301,7 +301,7 @@ impl World {
             content: ScanContent::Full,
         };
         // The scan fails on a restarted node that has not applied a cluster state yet.
-        let Ok(mut page) = self.nodes[node].engine.scan(&request, self.now(), &|| false) else { return };
+        let Ok(mut page) = self.nodes[node].engine.scan(&request, None, self.now(), &|| false) else { return };
         page.items = page.items.into_iter().map(|item| self.whole_item(node, item)).collect();
         for _ in 0..30 {
             let mut commit = page.commit.take();
@@ -337,7 +337,10 @@ impl World {
         }
         let served: Vec<usize> = (0..selection.ranges.len()).filter(|range| self.may_order(node, *range)).collect();
         let request = RemoveRequest { selection, tags: if by_tag { vec!["red"] } else { vec![] } };
-        let Ok(mut removal) = self.nodes[node].engine.remove(&request, self.now(), &|| false) else { return };
+        let Ok(mut removal) = self.nodes[node].engine.remove(None, &request, self.now(), WalkLimits::whole(&|| false))
+        else {
+            return;
+        };
         let keys: Vec<usize> = (0..self.clients.keys.len())
             .filter(|key| self.clients.keys[*key].namespace == namespace)
             .filter(|key| served.contains(&self.clients.keys[*key].range))
