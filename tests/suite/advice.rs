@@ -3,20 +3,10 @@
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
-    direct::{Direct, route},
     resp::Client,
     wait,
 };
-use ringhold_model::{
-    FeatureLevel, RouterId,
-    cluster::{Command, Reply},
-    config::{Backend, CacheConfig, ConfigPatch, Strategy},
-    key::DEFAULT_NAMESPACE,
-    wire::{
-        Action, Method, PointOp, PointReply, PointRequest, PointResult, RangeRef, ScanContent, ScanReply, ScanRequest,
-        Selection, decode,
-    },
-};
+use ringhold_model::config::{CacheConfig, Strategy};
 use serde_json::{Value, json};
 
 const ADVICE: &str = "/api/cache/analytics/advice";
@@ -96,53 +86,6 @@ async fn auto_changes_the_policy_and_the_statistics_show_it() {
     assert_eq!(api.get("/api/cache/stats").await.ok()["statistics"]["total_items"], 300);
     // An export must not pin its items to the policy of the moment.
     assert!(!api.get("/api/cache/export").await.text.contains("\"strategy\":\"lru\""));
-}
-
-#[tokio::test]
-async fn auto_and_the_adviser_wait_for_the_upgrade_of_all_nodes() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V3, ..Options::default() }).await;
-    let api = cluster.api();
-    let refusal = api.patch("/api/cache/config", &json!({"strategy": "auto"})).await;
-    assert!((400..500).contains(&refusal.status) && refusal.text.contains("upgrade"), "{}", refusal.text);
-    assert_eq!(api.get(ADVICE).await.ok()["advice"][0]["text"], "The adviser works when all nodes are upgraded.");
-}
-
-#[tokio::test]
-async fn an_older_router_is_never_sent_the_strategy_auto() {
-    let (cluster, api) = start(1, 100, Strategy::Auto).await;
-    assert_eq!(api.set("k", json!(1)).await["strategy"], "auto");
-    let node = Direct::at_level(cluster.nodes[0].rpc, FeatureLevel::V3);
-    let state = node.state().await;
-    let (namespace, backend) = (state.namespace_id(DEFAULT_NAMESPACE).unwrap(), Backend::Memory);
-    assert_eq!(state.config_of(namespace, backend).0.strategy, Strategy::Lru);
-
-    let ((hash, epoch, _), view) = (route(&state, "k"), state.applied);
-    let ops = vec![PointOp { hash, epoch, key: "k", action: Action::Get }];
-    let read = PointRequest {
-        view,
-        namespace,
-        backend,
-        router: RouterId(3),
-        lowest_open: 1,
-        retry: false,
-        any_copy: false,
-        ops,
-    };
-    let response = node.call(Method::Point, &read).await.unwrap();
-    let result = decode::<PointReply<'_>>(&response).unwrap().results.remove(0);
-    assert!(matches!(&result, PointResult::Hit(item) if item.strategy == Strategy::Lru), "{result:?}");
-
-    let ranges = vec![RangeRef { range: state.range_of(hash), epoch }];
-    let selection = Selection { view, namespace, backend, ranges, pattern: None };
-    let scan = ScanRequest { selection, from_hash: 0, records_max: 9, bytes_max: 999, content: ScanContent::Full };
-    let page = node.call(Method::Scan, &scan).await.unwrap();
-    assert_eq!(decode::<ScanReply<'_>>(&page).unwrap().entries[0].item.strategy, Strategy::Lru);
-
-    let patch = ConfigPatch { max_items: Some(200), ..ConfigPatch::default() };
-    let command = Command::PatchConfig { namespace, backend, patch, default_backend: None };
-    let outcome = node.propose(command).await;
-    assert!(matches!(&outcome, Ok(Reply::Config(config, _)) if config.strategy == Strategy::Lru), "{outcome:?}");
-    assert_eq!(cluster.state().config_of(namespace, backend).0.strategy, Strategy::Auto);
 }
 
 #[tokio::test]

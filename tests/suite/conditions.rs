@@ -2,10 +2,7 @@
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use ringhold_harness::{
-    client::{Api, Response},
-    wait,
-};
+use ringhold_harness::client::{Api, Response};
 use serde_json::{Value, json};
 
 use crate::shared;
@@ -157,14 +154,8 @@ async fn a_get_with_the_version_it_has_is_304_without_a_body() {
 async fn the_tag_of_a_read_is_weak_and_guards_a_write_all_the_same() {
     let api = shared::api();
     let written = version(&api.set("k", json!(1)).await);
-    // Wait until reads return a weak ETag. A new cluster returns strong ones until it has reached this release's
-    // feature level, because routers of the previous release may still be running.
-    let read = wait::until("the feature level of this release", async || {
-        let read = api.get("/api/cache/get/k?consistency=strict").await;
-        read.header("etag").is_some_and(|tag| tag.starts_with("W/")).then_some(read)
-    })
-    .await;
-    let tag = read.header("etag").expect("it is weak").to_owned();
+    let read = api.get("/api/cache/get/k?consistency=strict").await;
+    let tag = read.header("etag").expect("a hit has a tag").to_owned();
     assert_eq!(tag, format!("W/\"{written}\""));
     let again = api.get("/api/cache/get/k?consistency=strict").await;
     assert_eq!(again.header("etag"), Some(tag.as_str()));

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use reqwest::Method;
 use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
@@ -10,7 +9,7 @@ use ringhold_harness::{
     process::Process,
     wait,
 };
-use ringhold_model::{FeatureLevel, config::CacheConfig};
+use ringhold_model::config::CacheConfig;
 use serde_json::json;
 
 use crate::{
@@ -173,14 +172,6 @@ async fn key_patterns_hide_events_and_revocation_ends_the_stream() {
     admin.delete(&format!("/api/keys/{id}")).await.ok();
     admin.set("mine:2", json!(1)).await;
     assert!(events.next().await.is_none());
-}
-
-#[tokio::test]
-async fn a_cluster_that_is_being_upgraded_says_so() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V2, ..Options::default() }).await;
-    let api = cluster.api();
-    let response = api.send(api.request(Method::GET, "/api/cache/events")).await;
-    assert!(response.status == 422 && response.text.contains("all nodes are upgraded"), "{response:?}");
 }
 
 #[tokio::test]

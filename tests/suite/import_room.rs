@@ -5,7 +5,7 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     wait,
 };
-use ringhold_model::{FeatureLevel, config::CacheConfig};
+use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
 use crate::{
@@ -93,14 +93,6 @@ async fn the_limits_of_a_namespace_and_its_quota_count_too() {
     }
     let preview = tenant.post_raw("/api/cache/import/preview", strings(1, 60)).await.ok();
     assert_eq!(preview["outcome"]["errors"][0]["error"]["code"], "too_large");
-}
-
-#[tokio::test]
-async fn previews_and_refusing_wait_for_the_upgrade() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V2, ..Options::default() }).await;
-    for path in ["/api/cache/import/preview", "/api/cache/import?on_full=refuse"] {
-        cluster.api().post_raw(path, strings(1, 1)).await.refused(422, "validation_error");
-    }
 }
 
 #[tokio::test]

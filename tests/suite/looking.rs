@@ -8,7 +8,6 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     wait,
 };
-use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::{
@@ -18,15 +17,6 @@ use crate::{
 
 async fn set(api: &Api, key: &str, ttl: u64, tags: &[&str]) {
     api.post("/api/cache/set", &json!({"key": key, "value": 1, "ttl": ttl, "metadata": {"tags": tags}})).await.ok();
-}
-
-/// Waits until the cluster has reached the current feature level, which listing by tag requires.
-async fn upgraded(api: &Api) {
-    wait::until("the level of the cluster to rise", async || {
-        let level = api.get("/api/cluster").await.ok()["feature_level"].as_u64();
-        (level == Some(FeatureLevel::CURRENT.0.into())).then_some(())
-    })
-    .await;
 }
 
 fn names(page: &Value) -> Vec<&str> {
@@ -94,14 +84,14 @@ async fn many_writers_keep_the_deadline_of_a_hot_key() {
 }
 
 #[tokio::test]
-async fn older_clusters_keep_the_ttl_through_a_conditional_write() {
-    for level in [FeatureLevel::V1, FeatureLevel::V2] {
-        let cluster = Cluster::start_with(Options { level, ..with_files() }).await;
+async fn the_ttl_is_kept_in_every_backend_and_together_with_the_kind() {
+    let cluster = Cluster::start_with(with_files()).await;
+    for (key, query) in [("a", "keep_ttl=true"), ("b", "keep_ttl=true&keep_kind=true")] {
         for backend in ["memory", "file"] {
             for ttl in [600, 9, 0] {
-                let body = json!({"key": "k", "value": 1, "ttl": ttl, "backend": backend});
-                let left = cluster.api().post("/api/cache/set?keep_ttl=true", &body).await.ok()["ttl"].as_u64();
-                assert!(left.is_some_and(|left| (500..=600).contains(&left)), "{level:?} {backend}: {left:?}");
+                let body = json!({"key": key, "value": 1, "ttl": ttl, "backend": backend});
+                let left = cluster.api().post(&format!("/api/cache/set?{query}"), &body).await.ok()["ttl"].as_u64();
+                assert!(left.is_some_and(|left| (500..=600).contains(&left)), "{query}, {backend}: {left:?}");
             }
         }
     }
@@ -110,7 +100,6 @@ async fn older_clusters_keep_the_ttl_through_a_conditional_write() {
 #[tokio::test]
 async fn items_are_found_by_tag_in_pages() {
     let api = shared::api();
-    upgraded(&api).await;
     for n in 0..6 {
         set(&api, &format!("k{n}"), 0, if n % 2 == 0 { &["even"] } else { &["odd", "all"] }).await;
     }
@@ -129,7 +118,6 @@ async fn items_are_found_by_tag_in_pages() {
 #[tokio::test]
 async fn a_preview_tells_what_would_go_and_removes_nothing() {
     let api = shared::api();
-    upgraded(&api).await;
     for n in 0..30 {
         set(&api, &format!("k{n:02}"), 0, if n < 3 { &["old"] } else { &[] }).await;
     }

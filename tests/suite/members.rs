@@ -7,10 +7,7 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     resp::Client,
 };
-use ringhold_model::{
-    FeatureLevel,
-    config::{CacheConfig, Strategy},
-};
+use ringhold_model::config::{CacheConfig, Strategy};
 use serde_json::{Value, json};
 
 use crate::{
@@ -74,8 +71,8 @@ fn samples() -> [(&'static str, Value, Value, Value); 4] {
     ]
 }
 
-async fn check_samples(api: &Api, count: usize) {
-    for (structure, changes, results, members) in samples().into_iter().take(count) {
+async fn check_samples(api: &Api) {
+    for (structure, changes, results, members) in samples() {
         let size = members.as_array().expect("a list").len();
         let expected = json!({"success": true, "key": structure, "type": structure, "size": size, "results": results});
         assert_eq!(change(api, structure, structure, changes).await.ok(), expected);
@@ -91,7 +88,7 @@ async fn each_type_is_changed_and_read() {
     let api = shared::api();
     let missing = json!({"success": true, "key": "set", "found": false, "type": null, "size": 0, "members": [], "next_cursor": null});
     assert_eq!(page(&api, "set").await, missing);
-    check_samples(&api, 4).await;
+    check_samples(&api).await;
     for (query, members) in [
         ("hash?name=a", json!([{"field": "a", "value": "0.3"}])),
         ("hash?name=", json!([])),
@@ -156,7 +153,7 @@ async fn members_are_the_bytes_that_redis_clients_see() {
 #[tokio::test]
 async fn a_change_that_fails_undoes_the_others() {
     let api = shared::api();
-    check_samples(&api, 4).await;
+    check_samples(&api).await;
     let text = json!([{"op": "set", "field": "t", "value": "text"}, {"op": "increment", "field": "t", "by": 1}]);
     assert_eq!(change(&api, "hash", "hash", text).await.refused(409, "not_a_number")["index"], 1);
     let beyond = json!([{"op": "remove", "index": 0}, push("x"), {"op": "remove", "index": 3}]);
@@ -281,14 +278,11 @@ async fn quotas_apply() {
 
 #[tokio::test]
 async fn structures_are_refused_with_the_reason_where_they_cannot_be_stored() {
-    let old = Cluster::start_with(Options { level: FeatureLevel::V2, ..Options::default() }).await;
-    check_samples(&old.api(), 3).await;
     let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };
     let tiered = Cluster::start_with(Options { config, ..with_files() }).await;
     let files = Cluster::start_with(with_files()).await;
     files.api().patch("/api/cache/config", &json!({"default_backend": "file"})).await.ok();
     for (api, structure, one, reason) in [
-        (old.api(), "list", push("a"), "when all nodes are upgraded"),
         (tiered.api(), "set", add("a"), "strategy=write_through"),
         (tiered.api(), "list", push("a"), "strategy=write_through"),
         (files.api(), "set", add("a"), "backend=file"),

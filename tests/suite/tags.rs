@@ -2,10 +2,9 @@
 
 use ringhold_harness::{
     client::{Api, Response, most_tags},
-    cluster::{Cluster, Options},
+    cluster::Cluster,
     resp::Client,
 };
-use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::{shared, small::keys};
@@ -149,15 +148,4 @@ async fn the_last_of_128_tags_finds_an_item_however_it_was_written() {
     tags[0].push('x');
     let refused = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "metadata": {"tags": tags}})).await;
     assert_eq!(refused.validation_errors(), ["too_long body.metadata.tags"]);
-}
-
-#[tokio::test]
-async fn more_than_32_tags_wait_for_the_upgrade() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V4, ..Options::default() }).await;
-    let (api, tags) = (cluster.api(), most_tags());
-    let item = |count: usize| json!({"key": "k", "value": 1, "metadata": {"tags": tags[..count]}});
-    let refused = api.post("/api/cache/set", &item(33)).await;
-    assert!(refused.status == 422 && refused.text.contains("all nodes are upgraded"), "{}", refused.text);
-    assert_eq!(api.post("/api/cache/set-batch", &json!([item(32), item(33)])).await.ok()["successful_count"], 1);
-    assert_eq!(invalidate(&api, json!({"tags": tags})).await["deleted_count"], 1);
 }

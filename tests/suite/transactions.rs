@@ -4,10 +4,7 @@ use ringhold_harness::{
     client::{Api, Response},
     cluster::{Cluster, Options},
 };
-use ringhold_model::{
-    FeatureLevel,
-    config::{CacheConfig, Strategy},
-};
+use ringhold_model::config::{CacheConfig, Strategy};
 use serde_json::{Value, json};
 
 use crate::{
@@ -123,7 +120,6 @@ async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
     let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
     let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };
     let tiered = Cluster::start_with(Options { config, ..with_files() }).await;
-    let old = Cluster::start_with(Options { level: FeatureLevel::V2, ..with_files() }).await;
     let (api, set) = (cluster.api(), json!({"op": "set", "key": "k", "value": 1}));
     api.post("/api/cache/set", &json!({"key": "tiered", "value": 1, "strategy": "write_through"})).await.ok();
     let sets = |count| (0..count).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect::<Value>();
@@ -133,7 +129,6 @@ async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
         (&api, json!([set, {"op": "get", "key": "tiered"}]), "write_through"),
         (&api, sets(1_001), "more than 1000 keys"),
         (&tiered.api(), json!([set]), "kept by a backend"),
-        (&old.api(), json!([set]), "older release"),
     ] {
         let fault = transact(api, operations).await.refused(422, "validation_error")["detail"][0].to_string();
         assert!(fault.contains("cannot be isolated") && fault.contains(reason), "{fault}");

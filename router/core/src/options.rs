@@ -52,7 +52,7 @@ pub struct Options {
     pub scripts: bool,
     /// The CPU time that a script may use before its commands extend it.
     pub script_time: Duration,
-    /// The version of Redis that `HELLO` and `INFO` announce. If it is empty, the cluster's feature level decides.
+    /// The version of Redis that `HELLO` and `INFO` announce. If it is empty, they announce the built-in one.
     pub redis_version: String,
     /// Whether request latencies are measured.
     pub tracking: bool,

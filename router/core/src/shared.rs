@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use ringhold_commands::{REDIS_VERSION, REDIS_VERSION_WITH_FIELD_TTLS};
-use ringhold_model::{FeatureLevel, NodeId, wire::RouterIdentity};
+use ringhold_commands::REDIS_VERSION_WITH_FIELD_TTLS;
+use ringhold_model::{NodeId, wire::RouterIdentity};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -102,13 +102,8 @@ impl Shared {
     }
 
     /// Returns the version of Redis that `HELLO` and `INFO` announce.
-    ///
-    /// A router that has not reached its cluster yet assumes that the nodes are upgraded. Otherwise a client that needs
-    /// the newer version would fail whenever it connects to a router that has just started.
     pub fn redis_version(&self) -> &str {
-        let view = self.view.load();
         match self.options.redis_version.as_str() {
-            "" if view.state.level < FeatureLevel::FIELD_TTLS && view.state.plan.is_some() => REDIS_VERSION,
             "" => REDIS_VERSION_WITH_FIELD_TTLS,
             configured => configured,
         }

@@ -65,7 +65,7 @@ impl Redis {
     }
 
     async fn serve_metered<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr, id: u64) {
-        self.await_level().await;
+        self.await_cluster().await;
         let session = Session::begin(id, peer, &self.cache).await;
         let registration = self.common.clients.add(&session);
         let (parser, reply) = (Parser::default(), Reply::default());

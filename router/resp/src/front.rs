@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use ringhold_model::{FeatureLevel, NamespaceId};
+use ringhold_model::NamespaceId;
 use ringhold_router_core::{Shared, cache::Cache};
 use ringhold_rpc::Deadline;
 
@@ -61,13 +61,10 @@ impl Redis {
         true
     }
 
-    /// Delays a new connection while the cluster is still forming, because the nodes would reject binary values until
-    /// then.
-    pub(super) async fn await_level(&self) {
+    /// Delays a new connection until the cluster is open, because the way in which commands run depends on its state.
+    pub(super) async fn await_cluster(&self) {
         // A timeout is ignored here, because each command then reports that the cluster is unavailable.
-        drop(
-            self.cache.supports(FeatureLevel::TYPED_VALUES, Deadline::after(self.shared.options.request_timeout)).await,
-        );
+        drop(self.cache.await_open(Deadline::after(self.shared.options.request_timeout)).await);
     }
 
     /// Creates the front end for the worker that owns `cache`.

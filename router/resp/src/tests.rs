@@ -126,17 +126,20 @@ async fn commands_after_quit_or_a_protocol_error_are_not_run() {
 
 #[tokio::test(start_paused = true)]
 async fn without_lists_blpop_still_waits_for_python_redis_lock() {
-    let mock = MockCluster::start(alike(9, 3, &[1]));
-    let mut polls = 0;
-    mock.script(1, move |asked| {
-        polls += 1;
-        Answer::Now(each(asked, |op| if polls > 3 { PointResult::Miss } else { success(op) }))
-    });
+    let mock = programs::written_through(&[1]);
+    let is_held_for = |mut polls: u32| {
+        mock.script(1, move |asked| {
+            let is_held = asked.point().ops[0].key == "lock:a" && polls > 0;
+            polls -= u32::from(is_held);
+            Answer::Now(each(asked, |op| if is_held { success(op) } else { PointResult::Miss }))
+        });
+    };
+    is_held_for(3);
     let front = redis_front(&mock.view, &mock.cache());
     let replies = converse(&front, "BLPOP lock-signal:a 10\r\nQUIT\r\n", false).await;
     assert_eq!(replies, "*2\r\n$13\r\nlock-signal:a\r\n$1\r\n1\r\n+OK\r\n");
-    assert_eq!(mock.points(1), 4);
-    mock.script(1, |asked| Answer::Now(each(asked, success)));
+    assert_eq!(mock.asked(1, Method::Point).iter().filter(|asked| asked.point().ops[0].key == "lock:a").count(), 4);
+    is_held_for(u32::MAX);
     let replies = converse(&front, "BLPOP lock-signal:a 0.5\r\nQUIT\r\n", false).await;
     assert_eq!(replies, "*-1\r\n+OK\r\n");
 }

@@ -197,8 +197,8 @@ fn configs(cluster: &Cluster, namespace: &str) -> Vec<CacheConfig> {
 
 #[tokio::test]
 async fn every_backend_gets_the_configuration_that_it_had_whatever_the_releases() {
-    let (old, new) = (FeatureLevel::V6, FeatureLevel::CURRENT);
-    for (saved_at, restored_at) in [(old, new), (FeatureLevel::V7, new), (new, new), (old, FeatureLevel::V7)] {
+    let (old, new) = (FeatureLevel::V7, FeatureLevel::CURRENT);
+    for (saved_at, restored_at) in [(old, new), (new, new), (old, old)] {
         let saved = CacheConfig { default_ttl: 500, max_items: 900, ..CacheConfig::default() };
         let founded =
             CacheConfig { default_ttl: 77, max_memory: 1 << 30, lfu_aging: LfuAging::Dynamic, ..saved.clone() };

@@ -4,10 +4,7 @@ use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
 };
-use ringhold_model::{
-    FeatureLevel,
-    config::{Backend, CacheConfig, LfuAging},
-};
+use ringhold_model::config::{Backend, CacheConfig, LfuAging};
 use serde_json::{Value, json};
 
 use super::{apply, config, export, one_node};
@@ -19,7 +16,7 @@ use crate::{
 const CONFIG: &str = "/api/cache/config";
 
 /// Starts a cluster with the founding configuration that the binary derives from its settings.
-async fn founded(level: FeatureLevel) -> Cluster {
+async fn founded() -> Cluster {
     let config = CacheConfig {
         default_ttl: 77,
         compression_enabled: true,
@@ -27,7 +24,7 @@ async fn founded(level: FeatureLevel) -> Cluster {
         lfu_aging: LfuAging::Dynamic,
         ..CacheConfig::default()
     };
-    Cluster::start_with(Options { config, level, ..with_files() }).await
+    Cluster::start_with(Options { config, ..with_files() }).await
 }
 
 async fn fields_of(api: &Api, backend: Backend) -> Value {
@@ -37,7 +34,7 @@ async fn fields_of(api: &Api, backend: Backend) -> Value {
 
 #[tokio::test]
 async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants() {
-    let cluster = founded(FeatureLevel::CURRENT).await;
+    let cluster = founded().await;
     let (api, tenant) = (cluster.api(), cluster.api().in_namespace("tenant"));
     tenant.set("key", json!(1)).await;
     for api in [&api, &tenant] {
@@ -61,7 +58,7 @@ async fn the_settings_of_a_new_cluster_cover_other_backends_and_tenants() {
 
 #[tokio::test]
 async fn a_restore_does_not_warn_about_the_defaults_of_absent_backends() {
-    let (source, target, shell) = (founded(FeatureLevel::CURRENT).await, one_node().await, Shell::new());
+    let (source, target, shell) = (founded().await, one_node().await, Shell::new());
     source.api().patch(CONFIG, &json!({"backend": "file", "strategy": "fifo"})).await.ok();
     shell.run(&source.api(), "backup saved", 0).await;
     let said = shell.run(&target.api(), "restore saved", 0).await;
@@ -69,15 +66,8 @@ async fn a_restore_does_not_warn_about_the_defaults_of_absent_backends() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_formed_at_an_older_level_keeps_the_released_defaults() {
-    let cluster = founded(FeatureLevel::V6).await;
-    let api = cluster.api();
-    assert_eq!(fields_of(&api, Backend::File).await, json!([3_600, false, "none", 10_000]));
-}
-
-#[tokio::test]
 async fn lfu_ages_whenever_the_field_is_unset_and_none_can_be_chosen() {
-    let cluster = founded(FeatureLevel::CURRENT).await;
+    let cluster = founded().await;
     let api = cluster.api();
     for way in ["unset", "prune"] {
         api.patch(CONFIG, &json!({"lfu_aging": "none"})).await.ok();

@@ -1,12 +1,7 @@
 //! `GET /api/cache/why`, the misses by cause and the largest keys.
 
 use futures_util::future::join_all;
-use ringhold_harness::{
-    client::Api,
-    cluster::{Cluster, Options},
-    wait::until,
-};
-use ringhold_model::FeatureLevel;
+use ringhold_harness::{client::Api, cluster::Cluster, wait::until};
 use serde_json::{Value, json};
 
 use super::{TwoRouters, columns};
@@ -159,17 +154,6 @@ async fn the_largest_keys_of_all_nodes_are_merged() {
         largest["largest_keys"].as_array().unwrap().iter().map(|key| key["bytes"].as_u64().unwrap()).collect();
     assert!(sizes.len() == 200 && sizes.iter().rev().is_sorted() && sizes[199] > 5_390, "{sizes:?}");
     assert_eq!((&largest["largest_keys"][0]["key"], &largest["items_looked_at"]), (&json!("huge"), &json!(2_001)));
-}
-
-#[tokio::test]
-async fn before_all_nodes_are_upgraded_deletes_work_and_the_tools_say_what_is_missing() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V3, ..Options::default() }).await;
-    let api = cluster.api();
-    api.set("k", json!(1)).await;
-    assert_eq!(api.delete("/api/cache/delete/k").await.ok()["found"], true);
-    api.get("/api/cache/why/k").await.refused(409, "conflict");
-    assert!(api.get("/api/top").await.ok()["warnings"][0].as_str().unwrap().contains("all upgraded"));
-    assert_eq!(api.get("/api/cache/stats").await.ok().get("misses_by_cause"), None);
 }
 
 #[tokio::test]

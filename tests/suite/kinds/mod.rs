@@ -8,7 +8,6 @@ mod backup;
 mod cli;
 mod console;
 mod failover;
-mod old_routers;
 mod protocols;
 mod samples;
 mod stock;

@@ -124,7 +124,7 @@ fn json_text(input: &[u8]) {
     }
 }
 
-const TERMS: item::Terms = item::Terms { now_ms: 1, exported_at_ms: None, takes_bytes: true };
+const TERMS: item::Terms = item::Terms { now_ms: 1, exported_at_ms: None };
 
 /// Checks that an import splits into the same items, however the bytes are split into reads.
 fn imports(input: &[u8]) {

@@ -8,7 +8,6 @@ use ringhold_harness::{
     resp::{CLOSED, Client},
     wait,
 };
-use ringhold_model::FeatureLevel;
 use serde_json::json;
 
 async fn connect(cluster: &Cluster) -> Client {
@@ -116,17 +115,15 @@ async fn more_keys_than_a_connection_has_calls_do_not_keep_out_the_push() {
 }
 
 #[tokio::test]
-async fn before_the_upgrade_lists_are_refused_and_other_waits_work() {
-    let cluster = Cluster::start_with(Options { nodes: 1, level: FeatureLevel::V2, ..Options::default() }).await;
+async fn a_default_backend_without_lists_refuses_them_and_a_lock_can_be_awaited() {
+    let cluster = Cluster::start_with(Options { nodes: 1, ..crate::small::with_files() }).await;
+    cluster.api().patch("/api/cache/config", &json!({"default_backend": "file"})).await.ok();
     let mut client = connect(&cluster).await;
     let refusals = client.pipeline("RPUSH q 1\nLLEN q\nBLPOP q 0\nSET lock:job mine").await;
-    assert_eq!(refusals[..3], ["-ERR lists work when all nodes are upgraded"; 3]);
-    let mut waiters = block(&cluster, &["BZPOPMIN z 0", "BLPOP lock-signal:job 0"]).await;
-    client.pipeline("ZADD z 1 x\nDEL lock:job").await;
-    assert_eq!(join_all(waiters.iter_mut().map(Client::reply)).await, ["[z x 1]", "[lock-signal:job 1]"]);
-    let item = json!({"key": "q", "value": ["b", "a"], "structure": "list"});
-    cluster.api().post("/api/cache/import", &json!({"data": {"q": item}})).await.ok();
-    assert_eq!(client.call("GET q").await, r#"["b","a"]"#);
+    assert_eq!(refusals[..3], ["-ERR lists are kept in memory alone, not with backend=file"; 3]);
+    let mut waiters = block(&cluster, &["BLPOP lock-signal:job 0"]).await;
+    client.call("DEL lock:job").await;
+    assert_eq!(waiters[0].reply().await, "[lock-signal:job 1]");
 }
 
 #[tokio::test]

@@ -5,10 +5,7 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     resp::Client,
 };
-use ringhold_model::{
-    FeatureLevel,
-    config::{CacheConfig, Strategy},
-};
+use ringhold_model::config::{CacheConfig, Strategy};
 
 use crate::small::with_files;
 
@@ -83,19 +80,7 @@ async fn a_transaction_that_runs_in_the_router_keeps_field_ttls() {
 }
 
 #[tokio::test]
-async fn below_feature_level_4_the_commands_are_refused_and_the_older_version_is_announced() {
-    for level in [FeatureLevel::V2, FeatureLevel::V3] {
-        let (_cluster, mut client) = one_node(Options { level, ..Options::default() }).await;
-        for command in ["HSETEX h EX 9 FIELDS 1 a 1", "HSET h a 1\nHEXPIRE h 9 FIELDS 1 a", "HTTL h FIELDS 1 a"] {
-            let replies = client.pipeline(command).await.concat();
-            assert!(replies.contains("TTLs on hash fields work when all nodes are upgraded"), "{replies}");
-        }
-        assert!(client.call("HELLO 3").await.contains("version 7.2.4"));
-    }
-}
-
-#[tokio::test]
-async fn a_configured_version_is_announced_at_any_level() {
+async fn a_configured_version_is_announced() {
     let options = Options { router: |router| router.redis_version = "6.2.0".into(), ..Options::default() };
     let (_cluster, mut client) = one_node(options).await;
     assert!(client.call("INFO server").await.contains("redis_version:6.2.0"));

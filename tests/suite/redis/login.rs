@@ -1,6 +1,6 @@
 //! Connects RESP clients to a cluster that has authentication turned on.
 
-use ringhold_harness::{cluster::Cluster, resp::Client, wait};
+use ringhold_harness::{cluster::Cluster, resp::Client};
 use serde_json::Value;
 
 use crate::access::{FIRST_KEY, admin, made};
@@ -14,13 +14,9 @@ pub trait Login {
         client
     }
 
-    /// Logs in with the bootstrap API key, once the cluster supports every command.
+    /// Logs in with the bootstrap API key.
     async fn admin(cluster: &Cluster) -> Client {
-        wait::until("the newest feature level", async || {
-            let mut client = Self::logged_in(cluster, FIRST_KEY).await;
-            (client.call("PUBLISH ready now").await == "0").then_some(client)
-        })
-        .await
+        Self::logged_in(cluster, FIRST_KEY).await
     }
 
     /// Creates an API key and logs in with it.

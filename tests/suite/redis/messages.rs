@@ -1,13 +1,7 @@
 //! Tests pub/sub.
 
 use ::redis::{Value, cmd};
-use ringhold_harness::{
-    cluster::{Cluster, Options},
-    redis_library::connect_async,
-    resp::Client,
-    wait,
-};
-use ringhold_model::FeatureLevel;
+use ringhold_harness::{cluster::Cluster, redis_library::connect_async, resp::Client, wait};
 
 use crate::raw::Raw;
 
@@ -76,21 +70,19 @@ async fn who_unsubscribes_hears_no_more_and_may_ask_again() {
 }
 
 #[tokio::test]
-async fn pipelined_messages_keep_their_order_across_channels_at_every_level() {
-    for level in [FeatureLevel::V5, FeatureLevel::CURRENT] {
-        let cluster = Cluster::start_with(Options { level, ..Options::default() }).await;
-        let address = cluster.redis_addresses()[0];
-        let (mut subscriber, mut publisher) = (Client::connect(address).await, Client::connect(address).await);
-        subscriber.pipeline("SUBSCRIBE c0\nSUBSCRIBE c1").await;
-        let long_channel = format!("PUBLISH {} x", "c".repeat(100_000));
-        let commands: Vec<_> = (0..300).map(|n| format!("PUBLISH c{} {n}", n % 3)).collect();
-        let commands = [&commands[..20], &[long_channel], &commands[20..]].concat();
-        let mut replies = publisher.pipeline(&commands.join("\n")).await;
-        assert!(replies.remove(20).contains("the channel name is 100000 bytes long"));
-        assert!(replies.iter().eq(["1", "1", "0"].iter().cycle().take(300)), "{replies:?}");
-        for n in (0..300).filter(|n| n % 3 < 2) {
-            let message = subscriber.reply().await;
-            assert!(message.trim_end_matches(']').ends_with(&format!("c{} {n}", n % 3)), "{message} instead of {n}");
-        }
+async fn pipelined_messages_keep_their_order_across_channels() {
+    let cluster = Cluster::start().await;
+    let address = cluster.redis_addresses()[0];
+    let (mut subscriber, mut publisher) = (Client::connect(address).await, Client::connect(address).await);
+    subscriber.pipeline("SUBSCRIBE c0\nSUBSCRIBE c1").await;
+    let long_channel = format!("PUBLISH {} x", "c".repeat(100_000));
+    let commands: Vec<_> = (0..300).map(|n| format!("PUBLISH c{} {n}", n % 3)).collect();
+    let commands = [&commands[..20], &[long_channel], &commands[20..]].concat();
+    let mut replies = publisher.pipeline(&commands.join("\n")).await;
+    assert!(replies.remove(20).contains("the channel name is 100000 bytes long"));
+    assert!(replies.iter().eq(["1", "1", "0"].iter().cycle().take(300)), "{replies:?}");
+    for n in (0..300).filter(|n| n % 3 < 2) {
+        let message = subscriber.reply().await;
+        assert!(message.trim_end_matches(']').ends_with(&format!("c{} {n}", n % 3)), "{message} instead of {n}");
     }
 }

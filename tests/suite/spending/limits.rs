@@ -6,7 +6,6 @@ use futures_util::{StreamExt, stream};
 use ringhold_harness::{
     client::{Api, Response},
     cluster::{Cluster, Options},
-    wait,
 };
 use serde_json::json;
 
@@ -24,11 +23,8 @@ async fn limited() -> (Cluster, [String; 2]) {
     let other = cluster.start_router().await.base().to_owned();
     let routers = [cluster.api().base().to_owned(), other];
     for base in &routers {
-        // A new cluster starts at the first release's feature level, at which nodes keep no rate limit counters.
-        wait::until("nodes that count", async || {
-            (Api::new(base).get("/api/cluster").await.ok()["feature_level"] != 0).then_some(())
-        })
-        .await;
+        // A router counts only its own requests until it has a view, for which this request waits.
+        Api::new(base).get("/api/cluster").await.ok();
     }
     (cluster, routers)
 }

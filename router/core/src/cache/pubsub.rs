@@ -9,7 +9,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use bytes::Bytes;
 use ringhold_model::{
-    FeatureLevel, NodeId, RouterId,
+    NodeId, RouterId,
     wire::{
         Fault, FeedReply, Message, Method, MovableFeedReply, PUBLISH_BATCH_MAX, PubSubRequest, PublishReply, Topic,
         decode, decode_next,
@@ -47,19 +47,14 @@ impl Cache {
         Ok(self.publish_batch(vec![message], deadline).await?[0])
     }
 
-    /// Returns the most messages that [`Cache::publish_batch`] accepts at the cluster's feature level.
-    pub fn publish_batch_max(&self) -> usize {
-        if self.dispatcher.view.load().state.level >= FeatureLevel::PUBLISH_BATCHES { PUBLISH_BATCH_MAX } else { 1 }
-    }
-
     /// Publishes messages in their order, with one call to each node. Returns the number of clients that receive each.
     ///
     /// # Errors
-    /// There are more than [`Cache::publish_batch_max`] messages, or the nodes did not take them all in time. The first
+    /// There are more than [`PUBLISH_BATCH_MAX`] messages, or the nodes did not take them all in time. The first
     /// ones may have been delivered.
     pub async fn publish_batch(&self, mut messages: Vec<Message<'_>>, deadline: Deadline) -> Result<Vec<u64>, Failure> {
-        self.check_pubsub(deadline).await?;
-        if messages.len() > self.publish_batch_max() {
+        self.await_open(deadline).await?;
+        if messages.len() > PUBLISH_BATCH_MAX {
             return Err(Failure::not_applied(Reason::Refused(Fault::Malformed)));
         }
         let (ids, mut receivers) = (self.dispatcher.window.open(messages.len()), vec![0; messages.len()]);
@@ -117,7 +112,7 @@ impl Cache {
 
     /// Opens a mailbox without subscriptions at a random serving node.
     pub async fn open_feed(&self, deadline: Deadline) -> Result<Mailbox, Failure> {
-        self.check_pubsub(deadline).await?;
+        self.await_open(deadline).await?;
         let view = self.dispatcher.view.load_full();
         for node in self.dispatcher.view.nodes_to_try(rand::random::<u32>() as usize) {
             let mailbox = Mailbox { id: rand::random(), node };
@@ -145,15 +140,13 @@ impl Cache {
         decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open).then_some(()).ok_or_else(mailbox_closed)
     }
 
-    /// Closes a mailbox whose subscriptions have moved to another node, so that its node can stop. Needs
-    /// `FeatureLevel::MOVABLE_MAILBOXES`.
+    /// Closes a mailbox whose subscriptions have moved to another node, so that its node can stop.
     pub async fn close_feed(&self, mailbox: &Mailbox, deadline: Deadline) -> Result<(), Failure> {
         self.call_mailbox(mailbox, &PubSubRequest::Close { feed: mailbox.id }, deadline).await.map(drop)
     }
 
     /// Waits up to `wait` for messages, and passes each to `on_message`. `from` is the sequence number of the next
-    /// message, and is advanced. Returns whether the mailbox's node is about to stop. Below feature level 3, the result
-    /// is always `false` and messages have no ids.
+    /// message, and is advanced. Returns whether the mailbox's node is about to stop.
     ///
     /// # Errors
     /// The mailbox is closed, and messages may have been lost.
@@ -162,34 +155,24 @@ impl Cache {
         mailbox: &Mailbox,
         from: &mut u64,
         wait: Duration,
-        mut on_message: impl FnMut(&Message<'_>, Option<MessageId>) + Send,
+        mut on_message: impl FnMut(&Message<'_>, MessageId) + Send,
     ) -> Result<bool, Failure> {
-        let (is_movable, wait_ms) =
-            (self.dispatcher.view.load().state.level >= FeatureLevel::MOVABLE_MAILBOXES, wait.as_millis() as u32);
-        let request = match is_movable {
-            true => PubSubRequest::ListenMovable { feed: mailbox.id, from: *from, wait_ms },
-            false => PubSubRequest::Listen { feed: mailbox.id, from: *from, wait_ms },
-        };
+        let request = PubSubRequest::ListenMovable { feed: mailbox.id, from: *from, wait_ms: wait.as_millis() as u32 };
         let frame = self.call_mailbox(mailbox, &request, Deadline::after(wait + LISTEN_SLACK)).await?;
-        let reply = match is_movable {
-            true => decode(&frame),
-            false => decode(&frame).map(|feed| MovableFeedReply { feed, ..MovableFeedReply::default() }),
-        };
-        let MovableFeedReply { feed, ids, is_leaving } =
-            reply.ok().filter(|reply| reply.feed.is_open).ok_or_else(mailbox_closed)?;
-        feed.messages.iter().enumerate().for_each(|(at, message)| on_message(message, ids.get(at).copied()));
+        let MovableFeedReply { feed, ids, is_leaving } = decode::<MovableFeedReply<'_>>(&frame)
+            .ok()
+            .filter(|reply| reply.feed.is_open)
+            .ok_or_else(mailbox_closed)?;
+        feed.messages.iter().zip(ids).for_each(|(message, id)| on_message(message, id));
         *from += feed.messages.len() as u64;
         Ok(is_leaving)
     }
 
     /// Returns the topics of a namespace that have subscribers on any router, each with its number of subscribers.
     pub async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
-        self.check_pubsub(deadline).await?;
+        self.await_open(deadline).await?;
         let view = &self.dispatcher.view.load_full();
-        let request = &match view.state.level >= FeatureLevel::NAMESPACE_TOPICS {
-            true => PubSubRequest::SurveyNamespace { namespace: namespace.into() },
-            false => PubSubRequest::Survey,
-        };
+        let request = &PubSubRequest::SurveyNamespace { namespace: namespace.into() };
         let ask = |node| async move {
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
             let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, request, attempt).await;
@@ -197,9 +180,7 @@ impl Cache {
         };
         let polled = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
         match polled.missing.is_empty() {
-            true => {
-                Ok(polled.responses.into_iter().flatten().filter(|(topic, _)| topic.namespace == namespace).collect())
-            }
+            true => Ok(polled.responses.into_iter().flatten().collect()),
             false => Err(Failure::not_applied(Reason::NoAnswer)),
         }
     }
@@ -219,14 +200,6 @@ impl Cache {
                 frame => return frame.map_err(|_| mailbox_closed()),
             }
         }
-    }
-
-    async fn check_pubsub(&self, deadline: Deadline) -> Result<(), Failure> {
-        if self.supports(FeatureLevel::PUBSUB, deadline).await? {
-            return Ok(());
-        }
-        let fault = Fault::Unsupported("publish and subscribe work when all nodes are upgraded".into());
-        Err(Failure::not_applied(Reason::Refused(fault)))
     }
 }
 
@@ -253,9 +226,7 @@ mod tests {
 
     /// Publishes a message while no node has a lease. After `wait`, node 2 gets one, and has three subscribers.
     async fn publish_with_lease_after(wait: Duration) -> Result<u64, Failure> {
-        let mut state = alike(9, 3, &[1, 2]);
-        state.level = FeatureLevel::PUBSUB;
-        let (mock, leased_at) = (MockCluster::start(state), tokio::time::Instant::now() + wait);
+        let (mock, leased_at) = (MockCluster::start(alike(9, 3, &[1, 2])), tokio::time::Instant::now() + wait);
         for node in 1..=NODES {
             mock.script(node, move |_| {
                 let receivers = (node == 2 && tokio::time::Instant::now() >= leased_at).then_some(3);

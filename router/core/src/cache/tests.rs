@@ -4,6 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use ringhold_model::{
     FeatureLevel, KeyId, NamespaceId,
+    cluster::Plan,
     cluster::{AccessKey, ClusterState, KeySecret, Scopes},
     wire::{Action, Condition, Conflict, Fault, Message, Method, PointResult, ProgressReply, PublishReply, encode},
 };
@@ -109,9 +110,7 @@ async fn operations_on_a_removed_namespace_are_retried_in_its_successor() {
 
 #[tokio::test(start_paused = true)]
 async fn a_throttled_publish_is_retried_without_asking_the_leader() {
-    let mut state = alike(9, 3, &[1]);
-    state.level = FeatureLevel::V3;
-    let mock = MockCluster::start(state);
+    let mock = MockCluster::start(alike(9, 3, &[1]));
     for node in 1..=NODES {
         let mut refusals = if node == 1 { 5 } else { 0 };
         mock.script(node, move |asked| match asked.method {
@@ -127,4 +126,21 @@ async fn a_throttled_publish_is_retried_without_asking_the_leader() {
     assert_eq!(mock.cache().publish(message, soon()).await.ok(), Some(NODES));
     assert_eq!([1, 2].map(|node| mock.asked(node, Method::PubSub).len()), [6, 1]);
     assert!((1..=NODES).all(|node| mock.asked(node, Method::Leases).is_empty()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namespace_is_looked_up_once_a_new_cluster_has_its_level_or_its_plan() {
+    let at_level = |applied, level, plan| {
+        let mut state = alike(applied, 3, &[1]);
+        (state.level, state.plan) = (level, plan);
+        state
+    };
+    let plan = Plan { id: 1, owners: Vec::new(), absent: Default::default() };
+    for open in [at_level(10, FeatureLevel::CURRENT, None), at_level(10, FeatureLevel::V7, Some(plan))] {
+        let mock = MockCluster::start(at_level(9, FeatureLevel::V7, None));
+        let cache = mock.cache();
+        assert_eq!(cache.find_namespace("default", soon()).await.unwrap_err().reason, Reason::NoView);
+        let (found, _) = tokio::join!(biased; cache.find_namespace("default", soon()), async { mock.view.offer(open) });
+        assert_eq!(found.unwrap(), Some(SPACE.0));
+    }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     wire::{Channel, ProbeReply, RouterReach, decode},
 };
 use ringhold_rpc::{Caller, Callers, CallersOptions, Probes, Ticks};
@@ -33,7 +33,7 @@ pub async fn probe_nodes(shared: &Shared, callers: Callers) {
             .for_each(|report| report.is_ready = shared.view.status().leader.is_some() && !shared.is_leaving());
 
         let teller = nodes.iter().find(|(node, _)| !probes.is_failing(**node));
-        let teller = teller.filter(|_| time_due_in == 0 && view.state.level >= FeatureLevel::ROUTER_TIME);
+        let teller = teller.filter(|_| time_due_in == 0);
         let (responses, has_time) =
             tokio::join!(probes.round(&nodes, report.as_ref()), ask_time(shared, teller.map(|(_, caller)| caller)));
         time_due_in = if has_time { TIME_EVERY } else { time_due_in.saturating_sub(1) };

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::future::{BoxFuture, join_all};
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     wire::{RELAY_POLL_MS, RelayRequest, RouterIdentity, decode, encode},
 };
 use ringhold_rpc::{Backoff, CallError, Deadline};
@@ -62,11 +62,8 @@ impl Routers<'_> {
             let mut routers =
                 BTreeMap::from([((own.name.clone(), own.id), (own.clone(), query.respond(self.shared).ok()))]);
             let mut gaps = Vec::new();
-            if self.shared.view.load().state.level < FeatureLevel::ROUTER_RELAY {
-                gaps.push(
-                    "other routers are included once this one has reached a cluster whose nodes are all upgraded"
-                        .into(),
-                );
+            if self.shared.view.load().index() == 0 {
+                gaps.push("other routers are included once this one has reached its cluster".into());
                 return Merged { value: routers.into_values().collect(), gaps };
             }
             let request = RelayRequest::Query { router: own.id, query: encode(query).unwrap_or_default() };
@@ -97,7 +94,7 @@ impl Routers<'_> {
         loop {
             let view = self.shared.view.load_full();
             let nodes = self.shared.view.nodes_to_try(turn);
-            if view.state.level < FeatureLevel::ROUTER_RELAY || nodes.is_empty() {
+            if nodes.is_empty() {
                 self.shared.view.newer_than(view.index()).await;
                 continue;
             }

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use ringhold_model::wire::PUBLISH_BATCH_MAX;
+
 use super::{BatchCommand, Route, Use};
 use crate::{context::Context, request::Request};
 
@@ -79,7 +81,7 @@ fn plan_publishes<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<BatchCom
         bytes += argument_bytes(request);
         bytes <= PUBLISH_BYTES_MAX
     };
-    let requests = requests.iter().take(cx.cache.publish_batch_max()).take_while(fits);
+    let requests = requests.iter().take(PUBLISH_BATCH_MAX).take_while(fits);
     let publish = |request| BatchCommand::of(cx, request, &mut None).filter(BatchCommand::is_publish);
     finished(requests.map_while(publish).collect())
 }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::future::join_all;
 use ringhold_commands::{Error, glob::prefix_of};
-use ringhold_model::{FeatureLevel, key::key_text, wire::Topic};
+use ringhold_model::{key::key_text, wire::Topic};
 use ringhold_router_core::cache::{Caller, Failure, Permission, Reach, Scope};
 
 use super::{audiences::Viewpoint, listener::Listener};
@@ -49,9 +49,7 @@ impl Notifications {
         }
         // If the client has named the database, start its change feed even while notifications are off, so that no
         // change is missed when they are switched on later.
-        let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::CHANGE_FEED;
-        let awaited =
-            joined.iter().filter(|(_, listener, is_named)| (*is_named && has_feed) || listener.state.flags().is_on());
+        let awaited = joined.iter().filter(|(_, listener, is_named)| *is_named || listener.state.flags().is_on());
         let deadline = cx.deadline;
         let has_started =
             async |listener: &Listener| listener.state.ready(deadline).await || !listener.state.flags().is_on();

@@ -5,7 +5,7 @@ use std::{fmt::Display, time::Duration};
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply};
 use ringhold_model::{
-    FeatureLevel, NodeId, cluster::Command, config::Strategy, events::NotifyFlags, key::NO_NAMESPACE, pattern::Pattern,
+    NodeId, cluster::Command, config::Strategy, events::NotifyFlags, key::NO_NAMESPACE, pattern::Pattern,
     wire::NodeStats,
 };
 use ringhold_router_core::cache::{Permission, Reach, Scope, may_evict};
@@ -88,9 +88,6 @@ async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> 
     // Frameworks set the flags at every start, so skip the Raft proposal if nothing changes.
     if cx.front.shared.view.load().notify_flags(name) == flags {
         return Ok(());
-    }
-    if !cx.cache.supports(FeatureLevel::CHANGE_FEED, cx.deadline).await? {
-        return Err(failed(&"keyspace notifications work when all nodes are upgraded"));
     }
     let namespace = cx.cache.make_namespace(name, cx.deadline).await?;
     let audited = caller.for_audit(format!("redis-{}", cx.session.id));

@@ -80,8 +80,7 @@ const fn touch(ttl: Ttl) -> Action<'static> {
 }
 
 fn increment(by: i64) -> Action<'static> {
-    // `Kind::String` asks the node to also increment a JSON string of digits. Older nodes ignore it, and all nodes
-    // store a new counter as a number.
+    // `Kind::String` asks the node to also increment a JSON string of digits. A new counter is stored as a number.
     let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"0", Kind::String) };
     Action::Increment { n: 0, by, initial: 0, record }
 }

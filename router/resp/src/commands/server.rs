@@ -5,10 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Keys, Reply, number};
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Action, Pick},
-};
+use ringhold_model::wire::{Action, Pick};
 use ringhold_router_core::cache::{Outcome, Permission, Reads};
 
 use super::{
@@ -103,18 +100,15 @@ fn check_samples(options: &[Bytes]) -> Result<(), Error> {
 }
 
 async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result<(), Error> {
-    // Older nodes report the size only together with the value.
-    let has_size = cx.cache.supports(FeatureLevel::VALUE_SIZES, cx.deadline).await?;
-    let action = if has_size { Action::Pick(Pick::Nothing) } else { Action::Peek };
     let convert = |outcome: Outcome<'_>| match outcome {
         Outcome::Hit(item) => {
-            let size = item.value.last_chunk().filter(|_| has_size).map_or(item.size, |size| u64::from_le_bytes(*size));
+            let size = item.value.last_chunk().map_or(item.size, |size| u64::from_le_bytes(*size));
             Ok(Some(item.metadata.map_or(0, <[u8]>::len) as u64 + size))
         }
         Outcome::Miss => Ok(None),
         other => Err(unexpected(&other)),
     };
-    reply_memory_usage(key, cx.point(key, (Reads::Fresh, action), convert).await?, reply);
+    reply_memory_usage(key, cx.point(key, (Reads::Fresh, Action::Pick(Pick::Nothing)), convert).await?, reply);
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply, number};
-use ringhold_model::{FeatureLevel, key::key_text};
+use ringhold_model::key::key_text;
 
 use super::{data, table::READ};
 use crate::{
@@ -47,9 +47,6 @@ pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -
     let options = arguments.combined_with(cx.session.tracking.as_ref().map(|tracking| tracking.options()))?;
     let namespace = cx.session.namespace().to_owned();
     cx.session.caller.check(READ, Some(&namespace))?;
-    if !cx.cache.supports(FeatureLevel::CHANGE_FEED, cx.deadline).await? {
-        return Err(Error::new("CLIENT TRACKING works when all nodes are upgraded"));
-    }
     let session = &mut *cx.session;
     if let Some(tracking) = &mut session.tracking {
         tracking.update(&session.caller, options);

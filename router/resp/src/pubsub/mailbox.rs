@@ -120,7 +120,7 @@ impl Redis {
         Ok(())
     }
 
-    fn deliver_new(&self, recent: &mut Recent, message: &Message<'_>, id: Option<MessageId>) {
+    fn deliver_new(&self, recent: &mut Recent, message: &Message<'_>, id: MessageId) {
         if recent.is_new(id) {
             self.hub.deliver(message);
         }

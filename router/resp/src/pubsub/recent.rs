@@ -21,8 +21,7 @@ pub(super) struct Recent {
 
 impl Recent {
     /// Records a message id, and returns whether the message has not been delivered before.
-    pub(super) fn is_new(&mut self, id: Option<MessageId>) -> bool {
-        let Some(id) = id else { return true };
+    pub(super) fn is_new(&mut self, id: MessageId) -> bool {
         if self.delivered.len() >= if self.is_moving { MOVING_MAX } else { USUAL_MAX } {
             self.delivered.pop_front();
         }

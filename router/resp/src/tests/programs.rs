@@ -3,17 +3,24 @@
 use std::time::Duration;
 
 use ringhold_model::{
-    FeatureLevel, Version,
-    cluster::Plan,
+    Version,
+    cluster::ConfigRecord,
+    config::{CacheConfig, Strategy},
     wire::{Action, Condition, Conflict, Fault, Method, Pick, PointOp, PointResult, Step},
 };
-use ringhold_router_core::cache::mock_cluster::{Answer, Asked, MockCluster, alike, each};
+use ringhold_router_core::cache::mock_cluster::{Answer, Asked, MockCluster, SPACE, alike, each};
 
 use super::{replies_to, stored};
 
-fn cluster(level: FeatureLevel, members: &[u64]) -> MockCluster {
+fn cluster(members: &[u64]) -> MockCluster {
+    MockCluster::start(alike(9, 3, members))
+}
+
+/// Starts a cluster that writes its items through to a backend, so that the router runs commands with conditional writes.
+pub(super) fn written_through(members: &[u64]) -> MockCluster {
     let mut state = alike(9, 3, members);
-    (state.level, state.plan) = (level, Some(Plan { id: 1, owners: Vec::new(), absent: Default::default() }));
+    let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };
+    state.configs.insert(SPACE, ConfigRecord { config, version: 1 });
     MockCluster::start(state)
 }
 
@@ -55,7 +62,7 @@ fn requests(mock: &MockCluster) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
-    let mock = cluster(FeatureLevel::V3, &[1]);
+    let mock = cluster(&[1]);
     mock.script(1, |asked| Answer::After(Duration::from_millis(10), each(asked, ran)));
     let start = tokio::time::Instant::now();
     let replies = replies_to(
@@ -69,7 +76,7 @@ async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
 
 #[tokio::test(start_paused = true)]
 async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
-    let mock = cluster(FeatureLevel::V3, &[1]);
+    let mock = cluster(&[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
     replies_to(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\nRENAME a b\r\n").await;
     assert_eq!(
@@ -80,7 +87,7 @@ async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
 
 #[tokio::test(start_paused = true)]
 async fn a_key_that_is_only_read_is_committed_before_the_written_one() {
-    let mock = cluster(FeatureLevel::V4, &[1]);
+    let mock = cluster(&[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
     replies_to(&mock, "COPY a b REPLACE\r\n").await;
     assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Commita", "Commitb"]);
@@ -91,7 +98,7 @@ async fn a_lost_hold_is_retried_silently_unless_a_part_was_applied() {
     for (lost, expected) in
         [(&["a", "b"][..], "*2\r\n:7\r\n:7\r\n"), (&["b"], "unknown whether the command was done\r\n")]
     {
-        let (mock, mut commits) = (cluster(FeatureLevel::V3, &[1]), 0);
+        let (mock, mut commits) = (cluster(&[1]), 0);
         mock.script(1, move |asked| {
             let is_commit =
                 matches!(&asked.point().ops[0].action, Action::Transact { step, .. } if **step == Step::Commit);
@@ -106,7 +113,7 @@ async fn a_lost_hold_is_retried_silently_unless_a_part_was_applied() {
 
 #[tokio::test(start_paused = true)]
 async fn a_read_of_a_held_key_waits_at_the_primary_and_is_not_hedged() {
-    let mock = cluster(FeatureLevel::V3, &[1, 2]);
+    let mock = cluster(&[1, 2]);
     mock.script(1, |asked| match asked.method {
         Method::PointWait => Answer::After(Duration::from_secs(2), each(asked, ran)),
         _ => Answer::Now(each(asked, |_| PointResult::Failed(Fault::Held))),
@@ -117,14 +124,13 @@ async fn a_read_of_a_held_key_waits_at_the_primary_and_is_not_hedged() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_primary_is_asked_for_a_deadline() {
-    for level in [FeatureLevel::V2, FeatureLevel::V3] {
-        let mock = cluster(level, &[1, 2]);
+    for (way, mock) in [("programs", cluster(&[1, 2])), ("conditional writes", written_through(&[1, 2]))] {
         mock.script(1, |asked| Answer::After(Duration::from_secs(2), each(asked, ran)));
         mock.script(2, |asked| Answer::Now(each(asked, ran)));
         for commands in ["EXPIRETIME a\r\n", "PEXPIRETIME a\r\nPEXPIRETIME b\r\n", "MULTI\r\nPEXPIRETIME a\r\nEXEC\r\n"]
         {
             let replies = replies_to(&mock, commands).await;
-            assert!(!replies.contains("-ERR") && mock.points(2) == 0, "{level:?} {commands}: {replies}");
+            assert!(!replies.contains("-ERR") && mock.points(2) == 0, "{way}, {commands}: {replies}");
         }
         replies_to(&mock, "PEXPIRETIME a\r\nGET b\r\n").await;
         let hedged = mock.asked(2, Method::Point);
@@ -134,8 +140,8 @@ async fn only_the_primary_is_asked_for_a_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn on_older_nodes_a_command_runs_again_when_somebody_was_faster() {
-    let (mock, mut is_late) = (cluster(FeatureLevel::V2, &[1]), true);
+async fn with_a_backend_a_command_runs_again_when_somebody_was_faster() {
+    let (mock, mut is_late) = (written_through(&[1]), true);
     mock.script(1, move |asked| {
         let unmet = PointResult::Conflict(Conflict::Unmet { at: 0, version: None });
         let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
@@ -150,8 +156,8 @@ async fn on_older_nodes_a_command_runs_again_when_somebody_was_faster() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn on_older_nodes_a_conflict_on_one_key_does_not_write_the_others_twice() {
-    let (mock, mut is_late) = (cluster(FeatureLevel::V2, &[1]), true);
+async fn with_a_backend_a_conflict_on_one_key_does_not_write_the_others_twice() {
+    let (mock, mut is_late) = (written_through(&[1]), true);
     mock.script(1, move |asked| {
         let unmet = PointResult::Conflict(Conflict::Unmet { at: 0, version: None });
         let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
@@ -163,8 +169,8 @@ async fn on_older_nodes_a_conflict_on_one_key_does_not_write_the_others_twice() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn on_older_nodes_a_replica_is_asked_for_the_same_members() {
-    let mock = cluster(FeatureLevel::V2, &[1, 2]);
+async fn with_a_backend_a_replica_is_asked_for_the_same_members() {
+    let mock = written_through(&[1, 2]);
     mock.script(1, |_| Answer::Never);
     mock.script(2, |asked| Answer::Now(each(asked, |_| PointResult::Miss)));
     assert_eq!(replies_to(&mock, "HGET h field\r\n").await, "$-1\r\n");

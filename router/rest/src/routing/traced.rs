@@ -2,7 +2,6 @@
 //! new trace.
 
 use http::{HeaderMap, Method, StatusCode};
-use ringhold_model::FeatureLevel;
 use ringhold_rpc::trace::{self, Kind, Span, TraceContext, Value};
 
 use super::Api;
@@ -30,12 +29,7 @@ impl Api {
         handler: impl Future<Output = A>,
         status: impl Fn(&A) -> StatusCode,
     ) -> A {
-        // Nodes at feature level 0 cannot parse a trace context, so it is not propagated to them.
-        let response = if self.state.shared.view.load().state.level >= FeatureLevel::TRACE_CONTEXT {
-            span.run(handler).await
-        } else {
-            handler.await
-        };
+        let response = span.run(handler).await;
         let status = status(&response);
         span.note("http.response.status_code", Value::Number(status.as_u16().into()));
         if status.is_server_error() {

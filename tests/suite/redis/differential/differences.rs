@@ -1,12 +1,14 @@
 //! Every known difference from Redis that a sequence can run into. A test checks that each one still exists, and that
 //! the manual lists it.
 
+use std::time::Duration;
+
 use ringhold_harness::resp::Value;
 
 use self::Afterwards::{DifferentData, SameData};
 use super::{
     notation::Step,
-    play::{Exchange, Pair, Slack, rewritten_type},
+    play::{Exchange, Pair, rewritten_type},
     rules::{are_equivalent, is_shaped_alike},
     servers::{Runner, Subject, start_reference},
 };
@@ -78,9 +80,7 @@ pub const DIFFERENCES: &[Difference] = &[
         example: "ZINCRBY z -0 a",
         explains: |it, _| {
             let unsigned = Exchange { redis: without_negative_zero(&it.redis), ..it.clone() };
-            it.command.name().contains('Z')
-                && unsigned.redis != it.redis
-                && are_equivalent(&[unsigned], Slack::default())
+            it.command.name().contains('Z') && unsigned.redis != it.redis && are_equivalent(&[unsigned], Duration::ZERO)
         },
         afterwards: SameData,
     },
@@ -178,8 +178,7 @@ async fn every_listed_difference_still_exists() {
     let (redis, subject) = (start_reference("redis-server").await, Subject::start(Runner::Owner).await);
     let mut gone = Vec::new();
     for difference in DIFFERENCES {
-        let transcript =
-            Pair { redis: redis.address, cluster: subject.address, runner: Runner::Owner }.play(&difference.example());
+        let transcript = Pair { redis: redis.address, cluster: subject.address }.play(&difference.example());
         let exchanges = &transcript.exchanges;
         let first = (0..exchanges.len()).find(|last| !are_equivalent(&exchanges[..=*last], transcript.slack));
         if !first.is_some_and(|first| (difference.explains)(&exchanges[first], &exchanges[..first])) {

@@ -44,12 +44,6 @@ async fn commands_that_run_at_their_owners_match_redis() {
 
 #[tokio::test]
 #[ignore = "large: cargo test-large"]
-async fn commands_match_redis_at_the_previous_feature_level() {
-    compare(Runner::OlderLevel, seeds(60..90)).await;
-}
-
-#[tokio::test]
-#[ignore = "large: cargo test-large"]
 async fn commands_match_redis_with_write_through() {
     compare(Runner::WriteThrough, seeds(90..96)).await;
 }
@@ -73,7 +67,7 @@ fn cases(file: &str) -> impl Iterator<Item = (&str, Vec<Step>)> {
 /// Plays the fixed cases, and then the sequences of the seeds.
 async fn compare(runner: Runner, seeds: Range<u64>) {
     let (redis, subject) = (start_reference("redis-server").await, Subject::start(runner).await);
-    let pair = Pair { redis: redis.address, cluster: subject.address, runner };
+    let pair = Pair { redis: redis.address, cluster: subject.address };
     let mut failures = BTreeMap::new();
     for (title, steps) in cases(CASES).filter(|(_, steps)| subject.can_play(steps)) {
         let failure = match judge(pair, &steps) {

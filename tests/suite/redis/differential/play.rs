@@ -8,10 +8,7 @@ use std::{
 
 use ringhold_harness::resp::{BlockingClient, Value};
 
-use super::{
-    notation::{Command, Step, written},
-    servers::Runner,
-};
+use super::notation::{Command, Step, written};
 
 /// The databases that sequences use.
 const DATABASES: [&str; 2] = ["0", "1"];
@@ -28,18 +25,8 @@ pub struct Exchange {
 pub struct Transcript {
     /// The exchanges in order. An `EXEC` that succeeded on both servers is replaced by its commands.
     pub exchanges: Vec<Exchange>,
-    pub slack: Slack,
-}
-
-/// How far the expiry times of the two servers can be apart.
-#[derive(Clone, Copy, Default)]
-pub struct Slack {
-    /// The allowed difference for a key with a relative TTL. It is the time that both servers took to play the
-    /// sequence.
-    pub relative: Duration,
-    /// The allowed difference for a key with an absolute expiry time. It is zero, unless the sequence copies or renames
-    /// a key at the previous feature level. That delays the key's expiry slightly, so `relative` is allowed.
-    pub absolute: Duration,
+    /// The allowed difference for a key with a relative TTL. It is the time that both servers took to play the sequence.
+    pub slack: Duration,
 }
 
 /// The two servers that are compared.
@@ -47,7 +34,6 @@ pub struct Slack {
 pub struct Pair {
     pub redis: SocketAddr,
     pub cluster: SocketAddr,
-    pub runner: Runner,
 }
 
 impl Pair {
@@ -62,11 +48,7 @@ impl Pair {
             [self.redis, self.cluster].map(|address| BlockingClient::connect(address).pipeline(&inspection));
         let replies = inspection.into_iter().zip(redis).zip(cluster);
         exchanges.extend(replies.map(|((command, redis), cluster)| Exchange { command, redis, cluster }));
-        // At the previous feature level, a copied key's TTL is passed as a duration, which makes it expire slightly
-        // later.
-        let copies = exchanges.iter().any(|exchange| exchange.command.is("RENAME RENAMENX COPY"));
-        let (relative, drifts) = (start.elapsed(), copies && self.runner == Runner::OlderLevel);
-        Transcript { exchanges, slack: Slack { relative, absolute: if drifts { relative } else { Duration::ZERO } } }
+        Transcript { exchanges, slack: start.elapsed() }
     }
 }
 

@@ -38,7 +38,7 @@ async fn newer_commands_match_the_recorded_replies() {
         texts.push(recorded);
     }
     let mut failures = Vec::new();
-    for runner in [Runner::Owner, Runner::OlderLevel, Runner::WriteThrough] {
+    for runner in [Runner::Owner, Runner::WriteThrough] {
         let subject = Subject::start(runner).await;
         for text in &texts {
             let replayed = replay(text, subject.address, &|steps| subject.can_play(steps));

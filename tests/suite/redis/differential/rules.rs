@@ -2,13 +2,13 @@
 //! chooses at random, reads its clock or describes itself. Everything else must be equal byte for byte, or be listed in
 //! `differences.rs`.
 
-use std::mem::discriminant;
+use std::{mem::discriminant, time::Duration};
 
 use ringhold_harness::resp::Value;
 
 use super::{
     comparable::DEADLINES_MS,
-    play::{Exchange, Slack, is_lexicographic},
+    play::{Exchange, is_lexicographic},
 };
 
 /// Commands whose replies contain scores.
@@ -19,7 +19,7 @@ const SELF_DESCRIBING: &str =
     "TIME INFO WAIT CLIENT|ID CLIENT|INFO CLIENT|LIST COMMAND|COUNT MEMORY|USAGE OBJECT|IDLETIME";
 
 /// Returns whether the replies of the last exchange are equivalent. The earlier exchanges have already been accepted.
-pub fn are_equivalent(exchanges: &[Exchange], slack: Slack) -> bool {
+pub fn are_equivalent(exchanges: &[Exchange], slack: Duration) -> bool {
     let (Exchange { command, redis, cluster }, earlier) = exchanges.split_last().expect("an exchange");
     if matches!(redis, Value::Error(_) | Value::Status(_) | Value::Other(_)) {
         return redis == cluster;
@@ -132,12 +132,12 @@ fn is_equivalent_page(Exchange { command, redis, cluster }: &Exchange) -> bool {
 }
 
 /// Returns whether two TTLs or expiry times differ by no more than the time that playing the sequence took. An absolute
-/// expiry time must normally match exactly; see [`Slack`].
-fn is_same_time(Exchange { command, redis, cluster }: &Exchange, unit_ms: i64, slack: Slack) -> bool {
+/// expiry time must match exactly.
+fn is_same_time(Exchange { command, redis, cluster }: &Exchange, unit_ms: i64, slack: Duration) -> bool {
     let (&Value::Integer(redis @ 0..), &Value::Integer(cluster @ 0..)) = (redis, cluster) else {
         return redis == cluster;
     };
     let is_absolute = command.is("EXPIRETIME PEXPIRETIME") && DEADLINES_MS.contains(&redis.saturating_mul(unit_ms));
-    let slack = if is_absolute { slack.absolute } else { slack.relative };
-    redis == cluster || (!slack.is_zero() && (redis - cluster).abs() <= slack.as_millis() as i64 / unit_ms + 1)
+    redis == cluster
+        || (!is_absolute && !slack.is_zero() && (redis - cluster).abs() <= slack.as_millis() as i64 / unit_ms + 1)
 }

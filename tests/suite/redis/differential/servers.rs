@@ -9,17 +9,14 @@ use ringhold_harness::{
     server::Server,
     wait,
 };
-use ringhold_model::{
-    FeatureLevel,
-    config::{Backend, Strategy},
-};
+use ringhold_model::config::{Backend, Strategy};
 
 use super::{
     grammar::GRAMMAR,
     notation::{Command, Step},
 };
 
-/// The commands that need feature level 4 and a namespace that can store hashes.
+/// The commands that need a namespace that can store hashes.
 const FIELD_TTL_COMMANDS: &str =
     "HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HTTL HPTTL HEXPIRETIME HPEXPIRETIME HPERSIST HGETEX HSETEX";
 
@@ -37,8 +34,6 @@ pub async fn start_reference(program: impl Into<PathBuf>) -> Server {
 pub enum Runner {
     /// Data commands run at the nodes that own their keys.
     Owner,
-    /// In the router, with conditional writes, because the cluster is at the feature level of the previous release.
-    OlderLevel,
     /// In the router, with conditional writes, because items are written through to a backend.
     WriteThrough,
 }
@@ -59,27 +54,21 @@ impl Subject {
         let mut options = Options { range_bits: 3, router, ..Options::default() };
         match runner {
             Runner::Owner => {}
-            Runner::OlderLevel => options.level = FeatureLevel::V2,
             Runner::WriteThrough => {
                 options.config.strategy = Strategy::WriteThrough;
                 options.backends.file = Some("files".into());
                 options.backends.write_store = Backend::File;
             }
         }
-        let level = options.level;
         let cluster = Cluster::start_with(options).await;
-        assert_eq!(cluster.settled().await.level, level);
+        cluster.settled().await;
         let address = cluster.redis_addresses()[0];
         Self { address, commands: listed_commands(address), runner, _cluster: cluster }
     }
 
     /// Returns whether the cluster can run this command, which belongs to the given family of the grammar.
     pub fn supports(&self, family: &str, command: &str) -> bool {
-        let stores_it = match family {
-            "list" => self.runner == Runner::Owner,
-            "hash" | "set" | "zset" | "lex" => self.runner != Runner::WriteThrough,
-            _ => true,
-        };
+        let stores_it = self.runner == Runner::Owner || !matches!(family, "list" | "hash" | "set" | "zset" | "lex");
         stores_it && self.commands.contains(command)
     }
 

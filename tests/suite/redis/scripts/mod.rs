@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use super::login::Login;
 use crate::access::{FIRST_KEY, guarded};
 
-/// Starts a cluster with authentication at the newest feature level, and returns it with an admin client.
+/// Starts a cluster with authentication, and returns it with an admin client.
 async fn start() -> (Cluster, Client) {
     let cluster = guarded().await;
     let mut client = Client::admin(&cluster).await;

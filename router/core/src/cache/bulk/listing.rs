@@ -1,14 +1,10 @@
 //! Lists keys and items in key order.
 
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Action, Fault},
-};
+use ringhold_model::wire::Action;
 use ringhold_rpc::Deadline;
 
 use crate::cache::{
-    Cache, Coverage, Failure, Filter, Item, One, Outcome, OwnedOutcome, Reads, Reason, Tagged, dispatch::FirstKeys,
-    held,
+    Cache, Coverage, Failure, Filter, Item, One, Outcome, OwnedOutcome, Reads, Tagged, dispatch::FirstKeys, held,
 };
 
 /// One page of items in key order.
@@ -34,10 +30,6 @@ impl Cache {
     ) -> Result<FirstKeys, Failure> {
         if tagged.tags.is_empty() {
             return self.dispatcher.first_keys(filter, keys_max, deadline).await;
-        }
-        if !self.supports(FeatureLevel::LISTING_BY_TAG, deadline).await? {
-            let fault = Fault::Unsupported("items can be found by tag when all nodes are upgraded".into());
-            return Err(Failure::not_applied(Reason::Refused(fault)));
         }
         self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await
     }

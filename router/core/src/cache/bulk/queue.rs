@@ -14,7 +14,7 @@ use std::{
 
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
-use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, pattern::Lookup, wire::SelectorResult};
+use ringhold_model::{NamespaceId, config::Backend, pattern::Lookup, wire::SelectorResult};
 use ringhold_rpc::{Deadline, trace};
 use tokio::{
     sync::{OnceCell, OwnedSemaphorePermit, Semaphore, watch},
@@ -159,9 +159,7 @@ impl Cache {
         waiting.insert(removal.clone(), ticket.clone());
         drop(waiting);
         let mut entry = Some(Waiting(lane.clone(), removal.clone()));
-        let is_shared = lane.lookup != Lookup::Scan
-            && !removal.backends.is_empty()
-            && self.dispatcher.view.load().state.level >= FeatureLevel::SHARED_REMOVALS;
+        let is_shared = lane.lookup != Lookup::Scan && !removal.backends.is_empty();
         // This precedes joining a batch, which another worker may start at once.
         let start = (Instant::now(), self.dispatcher.view.load_full());
         let place = entry.take_if(|_| is_shared).map(|entry| self.share(entry, patience));

@@ -52,8 +52,7 @@ impl Cache {
         self.whole_tagged_page(request, None, deadline).await
     }
 
-    /// Like [`Cache::whole_page`], optionally for the records that carry a tag. Below feature level 5, the page has other
-    /// records too.
+    /// Like [`Cache::whole_page`], optionally for the records that carry a tag.  
     pub async fn whole_tagged_page(
         &self,
         request: PageRequest<'_>,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ringhold_model::{
-    FeatureLevel,
     cluster::ClusterState,
     config::Backend,
     wire::{
@@ -30,9 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const ALONE: u64 = 100;
 
 fn led_by(applied: u64, nodes: [u64; 2]) -> ClusterState {
-    let mut state = state(applied, &[(nodes[0], &[nodes[0], 4]), (nodes[1], &[nodes[1], 4])]);
-    state.level = FeatureLevel::CURRENT;
-    state
+    state(applied, &[(nodes[0], &[nodes[0], 4]), (nodes[1], &[nodes[1], 4])])
 }
 
 /// A node that has used the backend `file`. The tags `held`, `large` and `lapse` meet what they name.
@@ -167,15 +164,6 @@ async fn a_stalled_backend_delays_no_removal_from_memory() {
     let small = async { (remove_all(&cache, &["a"]).await, began.elapsed()) };
     let (stalled, (counts, elapsed)) = join!(join_all((0..300).map(stalled)), small);
     assert!(!stalled.contains(&true) && counts == [2] && elapsed <= 6 * LATENCY, "{elapsed:?}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn nodes_below_level_6_get_only_the_calls_that_they_know() {
-    let mut state = led_by(9, [1, 2]);
-    state.level = FeatureLevel::V5;
-    let (mock, cache) = start(state);
-    assert_eq!(remove_all(&cache, &["a", "b"]).await, [2 * ALONE; 2]);
-    assert!(mock.asked(1, Method::SharedFence).is_empty() && shared_walks(&mock).is_empty());
 }
 
 #[tokio::test(start_paused = true)]

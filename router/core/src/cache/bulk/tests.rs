@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use ringhold_model::{
-    FeatureLevel,
     cluster::ClusterState,
     wire::{FenceRequest, Method, RemoveReply, RemoveRequest, ScanContent, ScanReply, ScanRequest, decode, encode},
 };
@@ -24,9 +23,7 @@ const STEP: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn led_by(node: u64) -> ClusterState {
-    let mut state = state(9 + node, &[(node, &[node, 3][..]); RANGES]);
-    state.level = FeatureLevel::CURRENT;
-    state
+    state(9 + node, &[(node, &[node, 3][..]); RANGES])
 }
 
 /// Confirms fences, and removes one record and finishes one range in each step.

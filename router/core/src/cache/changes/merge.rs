@@ -12,7 +12,7 @@ use futures_util::{
     stream::FuturesUnordered,
 };
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     config::Backend,
     events::EventKind,
     fail_point::FailPoint,
@@ -75,11 +75,10 @@ impl Horizon {
 }
 
 impl Merge {
-    /// Starts a merge at the current ends of all logs. Returns `None` if a primary is not ready, or the cluster does
-    /// not support the change feed yet.
+    /// Starts a merge at the current ends of all logs. Returns `None` if a primary is not ready.
     pub(super) async fn from_now(dispatcher: &Arc<Dispatcher>, namespace: &Arc<str>) -> Option<Self> {
         let view = dispatcher.view.load_full();
-        if view.state.level < FeatureLevel::CHANGE_FEED || view.holders() == 0 {
+        if view.holders() == 0 {
             return None;
         }
         let (feed, feed_index) = (Position::feed_id(view.state.cluster, namespace), view.state.feed_index());

@@ -2,10 +2,9 @@
 
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use ringhold_model::{
-    FeatureLevel, NodeId,
-    cluster::Rejection,
+    NodeId,
     config::Backend,
-    wire::{DataKeyRequest, Fault, ForeignRowsRequest, Method, decode},
+    wire::{DataKeyRequest, ForeignRowsRequest, Method, decode},
 };
 use ringhold_rpc::{CallError, Deadline};
 use serde::{Serialize, de::DeserializeOwned};
@@ -31,9 +30,7 @@ impl Cache {
         request: &(impl Serialize + Sync),
         deadline: Deadline,
     ) -> Result<(NodeId, T), Failure> {
-        if !self.supports(FeatureLevel::BACKUPS, deadline).await? {
-            return Err(Failure::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade)));
-        }
+        self.await_open(deadline).await?;
         let ask = |node| async move {
             let frame = self.dispatcher.call(node, method, request, deadline).await?;
             Ok::<_, CallError>((node, decode(&frame)?))

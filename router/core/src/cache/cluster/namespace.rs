@@ -12,7 +12,7 @@ use crate::cache::{Applied, Cache, Failure, Reason};
 impl Cache {
     /// Returns the id of the namespace, or `None` if it does not exist and is therefore empty.
     pub async fn find_namespace(&self, name: &str, deadline: Deadline) -> Result<Option<NamespaceId>, Failure> {
-        self.await_view(deadline).await?;
+        self.await_open(deadline).await?;
         if let Some(id) = self.dispatcher.view.load().namespace(name) {
             return Ok(Some(id));
         }
@@ -24,7 +24,7 @@ impl Cache {
 
     /// Returns the id of the namespace, and creates it if it does not exist.
     pub async fn make_namespace(&self, name: &str, deadline: Deadline) -> Result<NamespaceId, Failure> {
-        self.await_view(deadline).await?;
+        self.await_open(deadline).await?;
         if let Some(id) = self.dispatcher.view.load().namespace(name) {
             return Ok(id);
         }

@@ -1,18 +1,15 @@
 //! Tells the nodes which client is behind a request that may remove keys, so that they can say later who did.
 
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Attribution, encode_onto},
-};
+use ringhold_model::wire::{Attribution, encode_onto};
 use serde::{Serialize, Serializer};
 
-use crate::{identity::Payer, usage, view::View};
+use crate::{identity::Payer, usage};
 
 /// The operations of a frame that may remove keys, in runs of the same command: the first and the last operation id, and
 /// the command's name unless it is the current request's.
 pub(super) type Removers = smallvec::SmallVec<[(u64, u64, Option<&'static str>); 2]>;
 
-/// A request that is followed by an optional value, such as its attribution, which older nodes cannot decode.
+/// A request that is followed by an optional value, such as its attribution.
 pub(super) struct WithTrailer<R, T>(pub(super) R, pub(super) Option<T>);
 
 impl<R: Serialize, T: Serialize> Serialize for WithTrailer<R, T> {
@@ -32,12 +29,8 @@ pub(super) fn add_remover(runs: &mut Removers, n: u64, command: Option<&'static 
     }
 }
 
-/// Appends the attribution of the current request to an encoded request. It appends nothing for work that has no client,
-/// or if a node could not decode it.
-pub(super) fn append_attribution(view: &View, runs: &[(u64, u64, Option<&'static str>)], out: &mut Vec<u8>) {
-    if view.state.level < FeatureLevel::ATTRIBUTION {
-        return;
-    }
+/// Appends the attribution of the current request to an encoded request. It appends nothing for work that has no client.
+pub(super) fn append_attribution(runs: &[(u64, u64, Option<&'static str>)], out: &mut Vec<u8>) {
     usage::with_origin(|origin| {
         let current =
             if runs.iter().any(|(.., command)| command.is_none()) { origin.command.to_string() } else { String::new() };

@@ -1,7 +1,6 @@
 //! Encodes a request's operations into frames, directly from the front end's buffers.
 
 use ringhold_model::{
-    FeatureLevel,
     config::Backend,
     wire::{Method, PointFrame, PointOp, PointOptions, SHARED_BYTES_MIN, parts::append},
 };
@@ -78,10 +77,8 @@ impl Batch<'_> {
         let queueing = Queueing { share: self.scope.namespace.into(), may_shed: yields_to_full_links, clients_hang_up };
         let method = match waits {
             true => Method::PointWait,
-            false if self.ops.other_backends().is_some() && view.state.level >= FeatureLevel::OTHER_BACKENDS => {
-                Method::PointAndBackends
-            }
-            false if options != 0 && view.state.level >= FeatureLevel::POINT_OPTIONS => Method::PointWith,
+            false if self.ops.other_backends().is_some() => Method::PointAndBackends,
+            false if options != 0 => Method::PointWith,
             false => Method::Point,
         };
         let mut is_new = true;
@@ -114,7 +111,7 @@ impl Batch<'_> {
                 })
             })?;
             if !removers.is_empty() {
-                append_attribution(view, &removers, out);
+                append_attribution(&removers, out);
             }
             Ok(())
         })?;

@@ -9,7 +9,7 @@ use futures_util::{
 };
 use parking_lot::Mutex;
 use ringhold_model::{
-    FeatureLevel, NamespaceId, Version,
+    NamespaceId, Version,
     config::Backend,
     wire::{ClaimEndRequest, Method, encode_onto},
 };
@@ -18,9 +18,6 @@ use ringhold_rpc::{CallError, Deadline};
 use super::dispatcher::Dispatcher;
 use crate::view::View;
 
-/// The maximum number of claims that one worker waits for at a time while some nodes are below feature level 4.
-/// Further requests poll instead.
-const OLD_NODE_WAITS_MAX: usize = 256;
 /// The poll interval of a request that cannot wait at the node.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The timeout of the call that waits for a claim to end. The node normally responds much earlier.
@@ -50,12 +47,8 @@ impl Dispatcher {
         if let Some(end) = known.get(&place).and_then(WeakShared::upgrade) {
             return Some(end);
         }
-        let is_limited = view.state.level < FeatureLevel::UNLIMITED_WAITS;
-        if is_limited || known.len() == known.capacity() {
+        if known.len() == known.capacity() {
             known.retain(|_, end| end.upgrade().is_some());
-        }
-        if is_limited && known.len() >= OLD_NODE_WAITS_MAX {
-            return None;
         }
         let end = self.begin_wait(view, request).ok()?.shared();
         known.insert(place, end.downgrade()?);

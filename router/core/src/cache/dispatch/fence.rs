@@ -12,7 +12,7 @@ use std::{
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use ringhold_model::{
-    FeatureLevel, Incarnation, NamespaceId, NodeId, RouterId,
+    Incarnation, NamespaceId, NodeId, RouterId,
     fail_point::FailPoint,
     wire::{Fault, FenceRequest, HOLD_MS, Method, decode, encode_onto},
 };
@@ -111,8 +111,7 @@ impl Dispatcher {
         deadline: Deadline,
         removal: impl Future<Output = T>,
     ) -> (T, BTreeSet<NodeId>) {
-        let is_supported = self.view.load().state.level >= FeatureLevel::FENCES;
-        if namespaces.is_empty() || !is_supported || FailPoint::RemoveWithoutFence.is_set() {
+        if namespaces.is_empty() || FailPoint::RemoveWithoutFence.is_set() {
             return (removal.await, BTreeSet::new());
         }
         let fence = Fence::new(self, namespaces, pattern, tags);
@@ -232,9 +231,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_fence_is_raised_renewed_and_lifted_on_primaries_and_replicas() {
-        let mut state = alike(9, 3, &[1, 2]);
-        state.level = FeatureLevel::V4;
-        let mock = MockCluster::start(state);
+        let mock = MockCluster::start(alike(9, 3, &[1, 2]));
         for node in [1, 2] {
             mock.script(node, |_| Answer::Now(encode(&true).unwrap()));
         }

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use ringhold_model::{
-    FeatureLevel,
     value::Kind,
     wire::{KeyWaitRequest, Method},
 };
@@ -14,9 +13,6 @@ use tokio::time::sleep;
 use super::dispatcher::Dispatcher;
 use crate::view::View;
 
-/// The maximum number of calls with which one worker waits at a node below feature level 4. Such a node allows 1,024 open
-/// calls on a connection, which also carries the waits for claims. For newer nodes, only the memory budget limits the waits.
-const OLD_NODE_WAITS_MAX: usize = 750;
 /// The interval at which a caller polls the key if it cannot wait at a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause after a failed call, unless the key gets another primary earlier.
@@ -24,14 +20,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The timeout of one call. A healthy node responds shortly before it, and the call is then repeated. A dead node is
 /// noticed much earlier, because the key's range gets a new epoch.
 const CALL_TIME: Duration = Duration::from_secs(300);
-
-/// The result of asking a primary once.
-enum Waited {
-    Found,
-    NotYet,
-    /// The worker has too many waits at a node of an older release.
-    NoSlot,
-}
 
 impl Dispatcher {
     /// Waits until a key may contain a structure of this kind. Once `can_wait` denies that the nodes can wait for the
@@ -54,25 +42,18 @@ impl Dispatcher {
                 waited
             };
             tokio::select! {
-                waited = asked => match waited {
-                    Ok(Waited::Found) => return,
-                    Ok(Waited::NoSlot) => break,
-                    Ok(Waited::NotYet) | Err(_) => {}
-                },
+                is_there = asked => if is_there == Ok(true) { return },
                 () = self.rerouted(namespace, &request) => {}
             }
         }
         sleep(POLL_INTERVAL).await;
     }
 
-    async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<Waited, CallError> {
+    /// Asks the primary once, and returns whether the structure is there.
+    async fn wait_at_primary(&self, view: &View, request: &KeyWaitRequest<'_>) -> Result<bool, CallError> {
         let primary = view.route(request.hash).primary.ok_or(CallError::Lost)?;
         let connection = self.nodes.connection(view, primary)?;
-        if view.state.level < FeatureLevel::UNLIMITED_WAITS && connection.waits.waiting() >= OLD_NODE_WAITS_MAX {
-            return Ok(Waited::NoSlot);
-        }
-        let is_there = connection.waits.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await?;
-        Ok(if is_there { Waited::Found } else { Waited::NotYet })
+        connection.waits.call_typed(Method::KeyWait, request, Deadline::after(CALL_TIME)).await
     }
 
     /// Completes when the key's range has a new epoch, or when the name no longer refers to the same namespace.

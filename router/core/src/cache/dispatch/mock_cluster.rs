@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_model::{
-    ClusterId, Epoch, Incarnation, MembershipId, NamespaceId, NodeId, RouterId, Version,
+    ClusterId, Epoch, FeatureLevel, Incarnation, MembershipId, NamespaceId, NodeId, RouterId, Version,
     cluster::{Addresses, ClusterState, Member, Namespace, Node, NodeState, RangeRecord},
     config::{Backend, Strategy},
     key::key_hash,
@@ -31,7 +31,7 @@ use crate::{
 
 const CLUSTER: ClusterId = ClusterId(1);
 /// The namespace and backend that all mock operations use.
-pub(crate) const SPACE: (NamespaceId, Backend) = (NamespaceId(7), Backend::Memory);
+pub const SPACE: (NamespaceId, Backend) = (NamespaceId(7), Backend::Memory);
 /// The number of nodes in a mock cluster. Node ids start at 1.
 pub(crate) const NODES: u64 = 4;
 
@@ -57,6 +57,7 @@ pub fn state(applied: u64, ranges: &[(u64, &[u64])]) -> ClusterState {
     };
     let mut state = ClusterState::default();
     (state.cluster, state.applied, state.range_bits) = (CLUSTER, applied, ranges.len().ilog2() as u8);
+    state.level = FeatureLevel::CURRENT;
     let (generations, silent, quota) = Default::default();
     let namespace = Namespace { name: "default".to_owned(), generations, silent, quota };
     state.namespaces.insert(SPACE.0, namespace);
@@ -115,7 +116,7 @@ struct Actor {
 impl Service for Actor {
     fn call(&self, call: Call<'_>) -> Handled {
         let asked = match call.method {
-            Method::PointWith => Asked { method: Method::Point, body: call.body.slice(1..) },
+            Method::PointWith | Method::PointAndBackends => Asked { method: Method::Point, body: call.body.slice(1..) },
             method => Asked { method, body: call.body },
         };
         self.asked.lock().push(asked.clone());

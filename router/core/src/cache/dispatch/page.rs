@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     wire::{Method, ScanContent, ScanNote, ScanReply, ScanRequest, Selection, decode, decode_next},
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -101,7 +101,6 @@ impl Dispatcher {
         deadline: Deadline,
     ) -> BoxFuture<'s, Result<Page, Failure>> {
         Box::pin(async move {
-            let tag = tag.filter(|_| self.view.load().state.level >= FeatureLevel::TAGGED_SCANS);
             let within_range = u64::MAX >> self.view.load().state.range_bits;
             // Each window has time for a failover, and leaves time to ask the other nodes instead.
             let [enough_at, window_deadline] = [1, 8].map(|tenths| Deadline::after(deadline.remaining() / 10 * tenths));

@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use ringhold_model::{
-    FeatureLevel, NodeId, RouterId,
+    NodeId, RouterId,
     cluster::{Command, Proposal, Rejection, Reply, RequestId},
     fail_point::FailPoint,
     wire::{BarrierReply, BarrierRequest, Fault, Method, ProposeReply, ProposeRequest},
@@ -48,7 +48,7 @@ impl Dispatcher {
     /// router's view to reach that index.
     pub(crate) fn propose(&self, command: Command, deadline: Deadline) -> BoxFuture<'_, Result<(u64, Reply), Failure>> {
         Box::pin(async move {
-            let mut proposal = Proposal { request: self.proposals.name(), command };
+            let proposal = Proposal { request: self.proposals.name(), command };
             let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(250));
             let (mut asked, give_up_at) = (false, Deadline::after(LEVEL_TIMEOUT).earlier(deadline));
             loop {
@@ -62,20 +62,9 @@ impl Dispatcher {
                 if let Some(leader) = self.view.status().leader {
                     candidates.sort_by_key(|node| *node != leader);
                 }
-                // Nodes below feature level 1 have no audit log and cannot decode an audited command. A new cluster is also
-                // briefly below that level, so wait before dropping the audit information.
-                let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::AUDIT_LOG;
-                if is_mixed
-                    && give_up_at.has_passed()
-                    && let Command::Audited { command, .. } = proposal.command
-                {
-                    proposal.command = command.into_inner();
-                }
                 // Check the level here, because a leader that cannot decode the command could not report that it needs an
                 // upgrade.
-                let level = proposal.command.level();
-                let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::ROUTER_LEVEL_CHECK);
-                if is_undecodable && level > view.state.level {
+                if !candidates.is_empty() && proposal.command.level() > view.state.level {
                     if give_up_at.has_passed() {
                         return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));
                     }

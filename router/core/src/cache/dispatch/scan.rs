@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     wire::{
         Attribution, CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, Selection,
         TaggedKeysRequest, decode,
@@ -71,10 +71,8 @@ impl Dispatcher {
         deadline: Deadline,
     ) -> BoxFuture<'s, Result<FirstKeys, Failure>> {
         Box::pin(async move {
-            let is_supported = self.view.load().state.level >= FeatureLevel::UNCOUNTED_KEYS;
-            let method = if is_supported { Method::UncountedKeys } else { Method::FirstKeys };
             let ask = |selection| FirstKeysRequest { selection, keys_max: keys_max as u32 };
-            self.lowest_keys(method, filter, ask, keys_max, deadline).await
+            self.lowest_keys(Method::UncountedKeys, filter, ask, keys_max, deadline).await
         })
     }
 
@@ -130,7 +128,7 @@ impl Dispatcher {
     /// Returns the encoded [`Attribution`] of the current request, or nothing if it has no client.
     pub(crate) fn attribution(&self) -> Vec<u8> {
         let mut attribution = Vec::new();
-        append_attribution(&self.view.load(), &[(0, 0, None)], &mut attribution);
+        append_attribution(&[(0, 0, None)], &mut attribution);
         attribution
     }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     config::Backend,
     key::OWN_NAMESPACE,
     value::Kind,
@@ -234,8 +234,8 @@ impl Cache {
     /// Adds `amount` to the payer's cluster-wide counter, which expires with its window. Returns the new total and the
     /// time left in the window.
     async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<CounterState> {
-        // Nodes below feature level 1 do not support counters.
-        if self.dispatcher.view.load().state.level < FeatureLevel::RATE_LIMITS {
+        // Without a view there is no node to ask, so the request is not kept waiting for one.
+        if self.dispatcher.view.load().index() == 0 {
             return None;
         }
         let ttl = Ttl::Millis(window.as_millis() as u64);

@@ -3,10 +3,7 @@
 
 use std::time::Duration;
 
-use ringhold_model::{
-    FeatureLevel,
-    wire::{AuditReply, AuditRequest, HistoryReply, HistoryRequest, Method},
-};
+use ringhold_model::wire::{AuditReply, AuditRequest, HistoryReply, HistoryRequest, Method};
 use ringhold_rpc::Deadline;
 use serde::{Serialize, de::DeserializeOwned};
 
@@ -24,11 +21,9 @@ impl Cache {
             .await
     }
 
-    /// Reads the configuration's history, which is empty below feature level 4. The request's `timeout_ms` is ignored.
+    /// Reads the configuration's history. The request's `timeout_ms` is ignored.
     pub async fn revisions(&self, request: HistoryRequest, deadline: Deadline) -> Result<HistoryReply, Failure> {
-        if !self.supports(FeatureLevel::CONFIG_HISTORY, deadline).await? {
-            return Ok(HistoryReply::default());
-        }
+        self.await_open(deadline).await?;
         self.ask_any_node(Method::Revisions, |timeout_ms| HistoryRequest { timeout_ms, ..request }, deadline).await
     }
 

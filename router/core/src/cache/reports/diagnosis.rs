@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use ringhold_model::{
-    FeatureLevel, NamespaceId, NodeId,
+    NamespaceId, NodeId,
     config::Backend,
     wire::{
         ClusterEvent, Diagnosis, DiagnosisRequest, LargestKeysReply, LargestKeysRequest, Method, MissCause, MissCounts,
@@ -21,7 +21,7 @@ const DROP_READS_MIN: u64 = 200;
 /// The smallest drop of the hit ratio that is reported, in percentage points.
 const DROP_POINTS_MIN: f64 = 15.0;
 
-/// The findings of the nodes that responded. It is empty below feature level 4.
+/// The findings of the nodes that responded.  
 #[derive(Debug, Default)]
 pub struct Findings(pub Vec<(NodeId, Diagnosis)>);
 
@@ -87,9 +87,6 @@ impl Findings {
 impl Cache {
     /// Returns the nodes' findings.
     pub async fn findings(&self, request: DiagnosisRequest, deadline: Deadline) -> Findings {
-        if self.dispatcher.view.load().state.level < FeatureLevel::DIAGNOSTICS {
-            return Findings::default();
-        }
         let ask = |node| async move {
             Ok(decode(&self.dispatcher.call(node, Method::Diagnosis, &request, deadline).await?)?)
         };
@@ -97,7 +94,7 @@ impl Cache {
         Findings(nodes.into_iter().filter_map(|(node, diagnosis)| Some((node, diagnosis?))).collect())
     }
 
-    /// Asks the replicas of a missing key's range for the cause. Returns `None` if none responded. It needs feature level 4.
+    /// Asks the replicas of a missing key's range for the cause. Returns `None` if none responded.  
     pub async fn why_missing(
         &self,
         (namespace, backend): (NamespaceId, Backend),
@@ -114,7 +111,7 @@ impl Cache {
         most_detailed(replies.into_iter().flatten().collect())
     }
 
-    /// Returns the largest records in descending order of size. It needs feature level 4.
+    /// Returns the largest records in descending order of size.  
     pub async fn largest_keys(
         &self,
         filter: Filter<'_>,

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use futures_util::future::BoxFuture;
 use ringhold_model::{
-    FeatureLevel, NamespaceId, NodeId,
+    NamespaceId, NodeId,
     config::Backend,
     wire::{
         AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, CompressionReply, CompressionRequest,
-        FirstSpaceStats, LeasesReply, LevelReport, LinkReport, Method, MinuteEnd, NodeStats, ProgressReply,
-        SimulationsReply, StatsReply, StatsRequest, Usage, decode,
+        LeasesReply, LevelReport, LinkReport, Method, MinuteEnd, NodeStats, ProgressReply, SimulationsReply,
+        StatsReply, StatsRequest, Usage, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -28,15 +28,8 @@ impl Cache {
 
     fn ask_for_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> BoxFuture<'_, PerNode<NodeStats>> {
         Box::pin(async move {
-            // Nodes at feature level 0 support only the original statistics format.
-            let is_first = self.dispatcher.view.load().state.level < FeatureLevel::STORAGE_STATS;
             let ask = |node| async move {
-                let request = StatsRequest { namespace };
-                if is_first {
-                    let frame = self.dispatcher.call(node, Method::FirstStats, &request, deadline).await?;
-                    return Ok(decode::<StatsReply<FirstSpaceStats>>(&frame)?.into_form().stats);
-                }
-                let frame = self.dispatcher.call(node, Method::Stats, &request, deadline).await?;
+                let frame = self.dispatcher.call(node, Method::Stats, &StatsRequest { namespace }, deadline).await?;
                 Ok::<_, CallError>(decode::<StatsReply>(&frame)?.stats)
             };
             self.dispatcher.ask_each(ask).await
@@ -52,8 +45,7 @@ impl Cache {
         self.dispatcher.ask_each(ask).await
     }
 
-    /// Returns the nodes' per-minute samples of the last hour. Nodes that do not respond, or whose release lacks this
-    /// call, are skipped.
+    /// Returns the nodes' per-minute samples of the last hour. Nodes that do not respond are skipped.
     pub async fn history(&self, request: &AnalyticsRequest, deadline: Deadline) -> Vec<MinuteEnd> {
         let ask = |node| async move {
             let frame = self.dispatcher.call(node, Method::History, request, deadline).await?;
@@ -62,14 +54,14 @@ impl Cache {
         self.dispatcher.ask_each(ask).await.into_iter().filter_map(|(_, ends)| ends).flatten().collect()
     }
 
-    /// Returns the results of each node's simulations. It needs feature level 4.
+    /// Returns the results of each node's simulations.  
     pub async fn simulations(&self, deadline: Deadline) -> PerNode<SimulationsReply> {
         let ask =
             |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Simulations, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
     }
 
-    /// Returns each node's report on the compression of a namespace. It needs feature level 5.
+    /// Returns each node's report on the compression of a namespace.  
     pub async fn compression(&self, request: CompressionRequest, deadline: Deadline) -> PerNode<CompressionReply> {
         let ask = |node| async move {
             Ok(decode(&self.dispatcher.call(node, Method::Compression, &request, deadline).await?)?)
@@ -77,12 +69,12 @@ impl Cache {
         self.dispatcher.ask_each(ask).await
     }
 
-    /// Returns each node's report on feature levels, or `None` for a node whose release lacks this call.
+    /// Returns each node's report on feature levels.
     pub async fn level_reports(&self, deadline: Deadline) -> PerNode<LevelReport> {
         self.dispatcher.ask_each(|node| self.dispatcher.level_report(node, deadline)).await
     }
 
-    /// Returns each node's report on its links to the others, or `None` for a node whose release lacks this call.
+    /// Returns each node's report on its links to the others.
     pub async fn links(&self, deadline: Deadline) -> PerNode<Vec<LinkReport>> {
         let (nodes, view) = (&self.dispatcher.nodes, &self.dispatcher.view.load_full());
         self.dispatcher
@@ -90,7 +82,7 @@ impl Cache {
             .await
     }
 
-    /// Returns the release that each node runs, or `None` for a node whose release lacks this call.
+    /// Returns the release that each node runs.
     pub async fn releases(&self, deadline: Deadline) -> PerNode<String> {
         let ask = |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Release, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
@@ -99,13 +91,8 @@ impl Cache {
     /// Sends a write-behind request to every node. Each node reports on the ranges of which it is the primary, so it
     /// must first catch up with this router's view. Otherwise a range that has just moved might be in no node's report.
     pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> PerNode<BehindReply> {
-        let view = self.dispatcher.view.load_full();
-        // At feature level 0, some nodes lack this call and write-behind is not in use, so return empty reports.
-        let (is_first, index) = (view.state.level < FeatureLevel::WRITE_STRATEGIES, view.state.applied);
+        let index = self.dispatcher.view.load().index();
         let ask = |node| async move {
-            if is_first {
-                return Ok(BehindReply::default());
-            }
             self.dispatcher.await_applied(node, index, deadline).await.ok_or(CallError::TimedOut)?;
             let frame = self.dispatcher.call(node, Method::Behind, request, deadline).await?;
             Ok::<_, CallError>(decode(&frame)?)

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ringhold_model::{
-    FeatureLevel, Version,
-    wire::{Action, Fault},
-};
+use ringhold_model::{Version, wire::Action};
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -14,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::uncounted::Uncounted;
 use crate::{
     cache::{
-        Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
+        Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Subject,
         operations::{Selected, held},
     },
     usage,
@@ -126,10 +123,6 @@ impl Cache {
         loading: Loading<'_>,
         on_outcome: &mut ClaimSink<'_>,
     ) -> Result<Coverage, Failure> {
-        if !self.supports(FeatureLevel::CLAIMS, call.deadline).await? {
-            let fault = Fault::Unsupported("leases work when all nodes are upgraded".into());
-            return Err(Failure::not_applied(Reason::Refused(fault)));
-        }
         let (timeout, end) = (call.deadline.remaining(), Instant::now() + loading.wait);
         let mut found: Vec<(OwnedOutcome, Option<Version>)> =
             (0..reads.places()).map(|_| (OwnedOutcome::Miss, None)).collect();
@@ -143,7 +136,7 @@ impl Cache {
             let ops =
                 Selected { ops: later.as_ref().map_or::<&dyn Operations, _>(&first, |later| later), has: &is_open };
             let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;
-            later = Some(Uncounted { reads: &first, level: self.dispatcher.view.load().state.level });
+            later = Some(Uncounted { reads: &first });
             let wanted = open.iter().filter_map(|at| Some((*at, loading.wants(&found[*at].0)?)));
             let wanted: Vec<(usize, Option<Version>)> = wanted.collect();
             if wanted.is_empty() {

@@ -248,7 +248,7 @@ impl Cache {
             let places = (from..ops.places()).filter(|at| ops.subject(*at).is_some());
             return places.for_each(|at| deliver(at, Outcome::Failed(error.into())));
         }
-        let again = Uncounted { reads: &rest, level: self.dispatcher.view.load().state.level };
+        let again = Uncounted { reads: &rest };
         self.dispatcher.execute(Scope { deadline: Deadline::after(remaining), ..scope }, &again, deliver).await;
     }
 

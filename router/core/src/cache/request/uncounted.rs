@@ -10,7 +10,6 @@ use crate::cache::operations::{Operations, Subject};
 /// Reads that have been counted already.
 pub(super) struct Uncounted<'a> {
     pub(super) reads: &'a dyn Operations,
-    pub(super) level: FeatureLevel,
 }
 
 impl Operations for Uncounted<'_> {
@@ -24,7 +23,7 @@ impl Operations for Uncounted<'_> {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         let mut action = self.reads.action(at)?;
-        action.omit_access(self.level);
+        action.omit_access(FeatureLevel::CURRENT);
         Some(action)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ringhold_commands::Environment;
 use ringhold_model::{
-    FeatureLevel, Version,
+    Version,
     wire::{Fault, Step},
 };
 use ringhold_rpc::{Backoff, Deadline};
@@ -290,9 +290,7 @@ impl<'a> Transaction<'a> {
         while self.resolved < self.keys.namespaces.len() {
             let name = self.keys.namespaces[self.resolved].name.clone();
             let mut id = cache.find_namespace(&name, deadline).await.map_err(Abort::Failed)?;
-            if !cache.supports(FeatureLevel::HOLDS, deadline).await.map_err(Abort::Failed)? {
-                self.give_up_isolation("some nodes still run an older release")?;
-            } else if !cache.runs_programs(&name) {
+            if !cache.runs_programs(&name) {
                 self.give_up_isolation("the namespace's items are kept by a backend, not in memory alone")?;
             }
             let is_needed = self.keys.namespaces[self.resolved].is_needed

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use ringhold_commands::{Environment, Error, Expiry, Keyspace, Member, Members, Meta, Prefetch, Put, Reply, Value};
 use ringhold_model::{
-    FeatureLevel, Version,
+    Version,
     events::EventNames,
     key::key_text,
     structure::{DeadlineChange, Edited, Structure},
@@ -157,8 +157,8 @@ impl Buffer {
     }
 
     /// Returns one write for each key that has changed.
-    pub(super) fn writes(&self, level: FeatureLevel) -> Vec<(KeyIndex, Write)> {
-        self.entries.iter().filter_map(|(key, entry)| Some((*key, entry.write(level)?))).collect()
+    pub(super) fn writes(&self) -> Vec<(KeyIndex, Write)> {
+        self.entries.iter().filter_map(|(key, entry)| Some((*key, entry.write()?))).collect()
     }
 
     /// Discards all changes. Fetched data is kept only for the keys for which `keeps` returns `true`.

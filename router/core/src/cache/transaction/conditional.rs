@@ -134,8 +134,7 @@ impl Transaction<'_> {
             if !self.conditional.has_written() && self.watched.iter().any(has_changed) {
                 return Err(Abort::WatchLost);
             }
-            let level = self.cache.dispatcher.view.load().state.level;
-            let mut writes: BTreeMap<KeyIndex, Write> = self.buffer.writes(level).into_iter().collect();
+            let mut writes: BTreeMap<KeyIndex, Write> = self.buffer.writes().into_iter().collect();
             for (key, _) in self.conditional.written.iter().filter(|(key, _)| self.buffer.base(**key) == Some(None)) {
                 // An earlier attempt created this key, but the current attempt does not write it, so remove it again.
                 writes.entry(*key).or_insert(Write::Remove);

@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use ringhold_commands::{Expiry, Meta};
 use ringhold_model::{
-    FeatureLevel, Version,
+    Version,
     config::Strategy,
     events::EventNames,
     structure::Structure,
@@ -241,7 +241,7 @@ impl Entry {
     /// Like [`Entry::write`], for a held key. An updated item keeps its history and its stale window, as it would if the
     /// commands had run at its owner.
     pub(super) fn write_under_hold(&self) -> Option<Write> {
-        let mut write = self.write(FeatureLevel::HOLDS)?;
+        let mut write = self.write()?;
         if let (Write::Put { ttl, history, .. }, Some(Some(record))) = (&mut write, &self.record)
             && let Some(created_at_ms) = record.created_at_ms
         {
@@ -254,13 +254,10 @@ impl Entry {
         Some(write)
     }
 
-    /// Returns the single write that applies all changes, in a form that nodes of this feature level support.
-    pub(super) fn write(&self, level: FeatureLevel) -> Option<Write> {
+    /// Returns the single write that applies all changes.
+    pub(super) fn write(&self) -> Option<Write> {
         let Some(record) = self.record.as_ref()? else { return self.is_replaced.then_some(Write::Remove) };
-        let (kind, ttl) = match (record.meta.kind, record.ttl) {
-            (kind, Ttl::Copied { ttl_ms, .. }) if level < FeatureLevel::COPIED_TTLS => (kind, Ttl::Millis(ttl_ms)),
-            both => both,
-        };
+        let (kind, ttl) = (record.meta.kind, record.ttl);
         let put = |value| {
             Some(Write::Put {
                 kind,

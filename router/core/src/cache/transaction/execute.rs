@@ -2,7 +2,6 @@
 
 use ringhold_commands::Reply;
 use ringhold_model::{
-    FeatureLevel,
     config::Backend,
     key::key_text,
     wire::{Action, Conflict, Fault},
@@ -17,7 +16,7 @@ impl Cache {
     pub fn runs_programs(&self, namespace: &str) -> bool {
         let view = self.dispatcher.view.load();
         let is_in_tiers = |id| view.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers();
-        view.state.level >= FeatureLevel::PROGRAMS
+        view.state.is_formed()
             && view.default_backend() == Backend::Memory
             && !is_in_tiers(view.namespace(namespace).unwrap_or_default())
     }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use ringhold_model::{
-    Epoch, FeatureLevel, Version,
+    Epoch, Version,
     wire::{Action, Fault, HOLD_MS, Pick, Step},
 };
 use ringhold_rpc::Deadline;
@@ -213,18 +213,13 @@ impl Transaction<'_> {
     }
 
     fn note_outcomes(&mut self, ops: &[Op<'_>], outcomes: &[OwnedOutcome]) {
-        // Only from feature level 4 do nodes report whether a program has staged a write. Below that level, assume that
-        // every program of a writing transaction has staged one.
-        let is_reported = self.cache.dispatcher.view.load().state.level >= FeatureLevel::STAGED_WRITE_REPORTS;
         let now = Instant::now();
         for ((key, _), outcome) in ops.iter().zip(outcomes) {
             let Some(held) = self.holds.keys.get_mut(key) else { continue };
             held.responded_at = now;
             match outcome {
                 OwnedOutcome::Committed { .. } => _ = self.holds.keys.remove(key),
-                OwnedOutcome::Ran { has_written, .. } => {
-                    held.is_written |= *has_written || (self.is_write && !is_reported)
-                }
+                OwnedOutcome::Ran { has_written, .. } => held.is_written |= *has_written,
                 OwnedOutcome::Deleted { found } => held.is_written |= found,
                 OwnedOutcome::Hit(_) | OwnedOutcome::Miss | OwnedOutcome::Conflict(_) | OwnedOutcome::Failed(_) => {}
                 _ => held.is_written = true,
@@ -287,11 +282,10 @@ impl Transaction<'_> {
 
     /// Returns the keys and the step that renew all holds. A script with very many holds sends one step to each node.
     fn renewals(&self) -> Result<(Vec<KeyIndex>, Step<'static>), Abort> {
-        let view = self.cache.dispatcher.view.load();
-        if self.keys.all.len() <= ISOLATED_KEYS_MAX || view.state.level < FeatureLevel::BULK_HOLD_RENEWAL {
+        if self.keys.all.len() <= ISOLATED_KEYS_MAX {
             return Ok((self.holds.keys.keys().copied().collect(), Step::Hold));
         }
-        let mut by_node = BTreeMap::new();
+        let (view, mut by_node) = (self.cache.dispatcher.view.load(), BTreeMap::new());
         for (key, held) in &self.holds.keys {
             let route = view.route(held.hash);
             if route.epoch != held.epoch {

@@ -48,10 +48,7 @@ impl Transaction<'_> {
 mod tests {
     use std::time::Duration;
 
-    use ringhold_model::{
-        FeatureLevel,
-        wire::{Action, Method, PointResult, Step},
-    };
+    use ringhold_model::wire::{Action, Method, PointResult, Step};
 
     use super::*;
     use crate::cache::{
@@ -77,9 +74,7 @@ mod tests {
     /// Runs a transaction whose attempts end with `endings`. Returns its result, and one flag per step that the primary
     /// received, which is `true` for the release of a hold.
     async fn run(endings: Vec<Result<(), Abort>>) -> (Result<(), Abort>, Vec<bool>) {
-        let mut state = alike(9, 3, &[1]);
-        state.level = FeatureLevel::V3;
-        let mock = MockCluster::start(state);
+        let mock = MockCluster::start(alike(9, 3, &[1]));
         mock.script(1, |call| Answer::Now(each(call, |_| PointResult::Miss)));
         let (cache, caller) = (mock.cache(), Caller::anyone([127, 0, 0, 1].into()));
         let terms = Terms { caller: &caller, deadline: soon(), timeout: Duration::from_secs(5), value_bytes_max: 100 };

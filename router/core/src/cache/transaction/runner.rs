@@ -117,10 +117,6 @@ impl Transaction<'_> {
         {
             return Err(Abort::Failed(refusal));
         }
-        let level = self.cache.dispatcher.view.load().state.level;
-        if let Some(reason) = commands.iter().find_map(|command| command.spec.refusal(level)) {
-            return Err(Abort::Failed(Failure::refused(Fault::Unsupported(reason.into()))));
-        }
         let bytes_max = reply.bytes_max.saturating_sub(reply.out.len());
         let mut replies =
             Replies { protocol: reply.protocol, each: vec![Bytes::new(); commands.len()], bytes: 0, bytes_max };

@@ -253,10 +253,7 @@ impl Transaction<'_> {
 mod tests {
     use std::time::Duration;
 
-    use ringhold_model::{
-        FeatureLevel,
-        wire::{Action, Method, PointResult, Step},
-    };
+    use ringhold_model::wire::{Action, Method, PointResult, Step};
 
     use super::*;
     use crate::cache::{
@@ -283,9 +280,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn thousands_of_commands_take_few_round_trips() {
         for distinct_keys in [1, 5_000] {
-            let mut state = alike(9, 3, &[1]);
-            state.level = FeatureLevel::V3;
-            let mock = MockCluster::start(state);
+            let mock = MockCluster::start(alike(9, 3, &[1]));
             mock.script(1, |call| {
                 Answer::Now(each(call, |op| match &op.action {
                     Action::Transact { step, .. } => match **step {

@@ -143,8 +143,7 @@ async fn copy_for_older_routers(cx: &Context<'_>, script: &Script) -> Result<(),
     Ok(())
 }
 
-/// Returns the size of a hash in bytes. Nodes below feature level 3 do not report it, and then only the number of
-/// scripts is limited.
+/// Returns the size of a hash in bytes.
 async fn size(cx: &Context<'_>, key: &str) -> Result<u64, Error> {
     let summary = read(cx, key, Action::Pick(Pick::Nothing)).await?.unwrap_or_default();
     Ok(summary.get(8..).and_then(|size| size.first_chunk()).map_or(0, |size| u64::from_le_bytes(*size)))

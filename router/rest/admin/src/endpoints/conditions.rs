@@ -5,7 +5,7 @@
 
 use http::HeaderMap;
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     cluster::{ClusterState, Command, Field, Guard, Owner, Section},
     config::Backend,
     key::DEFAULT_NAMESPACE,
@@ -41,9 +41,8 @@ impl Resource {
             Some(false) => Err(ApiError::Outdated(format!(
                 "If-Match does not hold, because the entity tag is now \"{tag}\"; nothing was changed"
             ))),
-            // Older nodes cannot decode a guard. Until they are upgraded, the comparison above is the only check.
-            Some(true) if state.level >= FeatureLevel::GUARDED_COMMANDS => Ok(command.guarded(self.guard(state))),
-            Some(true) | None => Ok(command),
+            Some(true) => Ok(command.guarded(self.guard(state))),
+            None => Ok(command),
         }
     }
 

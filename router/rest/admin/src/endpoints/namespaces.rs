@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures_util::future::{OptionFuture, join};
 use http::Method;
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     cluster::{self, ClusterState, Command},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
     wire::DiagnosisRequest,
@@ -193,13 +193,10 @@ impl Quota {
         }
     }
 
-    /// Returns the command that sets this quota. If nothing is reserved, it picks a command that clusters below feature
-    /// level 3 accept.
-    fn command(self, namespace: NamespaceId, level: FeatureLevel) -> Command {
+    /// Returns the command that sets this quota, and changes the reservations that are given.
+    fn command(self, namespace: NamespaceId) -> Command {
         let Self { reserved_memory, reserved_items, .. } = self;
-        let changes =
-            |figure: Option<u64>| figure.is_some_and(|figure| figure != 0 || level >= FeatureLevel::RESERVATIONS);
-        if changes(reserved_memory) || changes(reserved_items) {
+        if reserved_memory.is_some() || reserved_items.is_some() {
             Command::SetQuotaAndReservation { namespace, quota: self.into(), reserved_memory, reserved_items }
         } else {
             Command::SetQuota { namespace, quota: self.into() }
@@ -320,7 +317,7 @@ async fn set_quota(api: Arc<ApiState>, input: Input<Quota>) -> Result<Tagged<Cov
     let name = parse::namespace::from_path(input.path_parameter())?;
     let namespace = api.to_api_error(api.cache.present_namespace(&name, deadline).await, CallKind::Write)?;
     let (view, resource) = (api.shared.view.load_full(), Resource::Quota(namespace));
-    let command = input.audited(input.body.command(namespace, view.state.level));
+    let command = input.audited(input.body.command(namespace));
     let command = resource.if_match(&input.head.headers, &view.state, command)?;
     let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
     let state = &api.shared.view.load_full().state;
@@ -328,22 +325,4 @@ async fn set_quota(api: Arc<ApiState>, input: Input<Quota>) -> Result<Tagged<Cov
         Covered(QuotaSet::new(&name, Quota::of(state, namespace)), coverage_counts(&coverage)),
         resource.tag(state),
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_quota_that_reserves_nothing_needs_no_upgrade() {
-        for (body, level, needed) in [
-            ("{}", FeatureLevel::V3, FeatureLevel::V1),
-            (r#"{"reserved_items": null, "reserved_memory": 0}"#, FeatureLevel::V2, FeatureLevel::V1),
-            (r#"{"reserved_items": null}"#, FeatureLevel::V3, FeatureLevel::V3),
-            (r#"{"reserved_memory": 1}"#, FeatureLevel::V2, FeatureLevel::V3),
-        ] {
-            let quota: Quota = serde_json::from_str(body).unwrap();
-            assert_eq!(quota.command(NamespaceId(1), level).level(), needed, "{body}");
-        }
-    }
 }

@@ -194,6 +194,11 @@ impl ApiState {
         self.to_api_error(self.cache.await_view(deadline).await, kind)
     }
 
+    /// Waits until the router has a view, and a new cluster is open to clients.
+    pub async fn await_open(&self, deadline: Deadline, kind: CallKind) -> Result<(), ApiError> {
+        self.to_api_error(self.cache.await_open(deadline).await, kind)
+    }
+
     /// Converts a failure of the cache layer into the error for the client.
     pub fn to_api_error<T>(&self, result: Result<T, Failure>, kind: CallKind) -> Result<T, ApiError> {
         result.map_err(|failure| self.error(&failure, kind))

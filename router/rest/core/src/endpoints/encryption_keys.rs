@@ -6,12 +6,11 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use http::Method;
 use ringhold_model::{
-    FeatureLevel,
-    cluster::{Rejection, ValueKeys},
+    cluster::ValueKeys,
     config::Backend,
-    wire::{Fault, ScanContent, ScanNote},
+    wire::{ScanContent, ScanNote},
 };
-use ringhold_router_core::cache::{ADMIN, Entry, Failure, Filter, PageRequest};
+use ringhold_router_core::cache::{ADMIN, Entry, Filter, PageRequest};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -30,8 +29,7 @@ use crate::{
 const PAGE_ITEMS: usize = 2_000;
 
 pub(super) fn definitions() -> [Endpoint; 1] {
-    let about = "Examines one page of the items. Continue with `next_cursor` until it is null, and add up the counts. The \
-        response is 409 until all nodes are upgraded.";
+    let about = "Examines one page of the items. Continue with `next_cursor` until it is null, and add up the counts.";
     let key = KeyUse { id: Some("2026".into()), fingerprint: "5d1f0c3a".into(), state: KeyState::Old, items: 1 };
     let example = Page { scanned_items: 9, encryption_keys: vec![key], old_items: vec![KEY.into()], next_cursor: None };
     let endpoint = EndpointBuilder::new(Method::GET, "/api/cache/encryption-keys", ADMIN, scan)
@@ -88,10 +86,6 @@ enum KeyState {
 }
 
 async fn scan(api: Arc<ApiState>, input: Input<Nothing, Params>) -> Result<Covered<Page>, ApiError> {
-    let failed = |failure| api.error(&failure, CallKind::Read);
-    if !api.cache.supports(FeatureLevel::SCAN_NOTES, input.deadline).await.map_err(failed)? {
-        return Err(failed(Failure::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade))));
-    }
     let Some(namespace) = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await? else {
         return Ok(Covered(Page::default(), coverage_counts(&api.full_coverage())));
     };
@@ -100,7 +94,7 @@ async fn scan(api: Arc<ApiState>, input: Input<Nothing, Params>) -> Result<Cover
     let (walk, start) = position(&view.state, filter, input.query.cursor.as_deref().unwrap_or_default())?;
     let content = ScanContent::EncryptionKeys;
     let request = PageRequest { filter, from_hash: start.from_hash, records_max: PAGE_ITEMS, content };
-    let page = api.cache.page(request, input.deadline).await.map_err(failed)?;
+    let page = api.to_api_error(api.cache.page(request, input.deadline).await, CallKind::Read)?;
     let nodes: Vec<_> = view.active_nodes().filter_map(|node| view.state.value_keys.get(&node)).collect();
     let next_cursor = page.next_hash.map(|from_hash| Cursor { from_hash, ..start }.encode(&walk));
     Ok(Covered(Page { next_cursor, ..Page::of(&page.entries, &nodes) }, coverage_counts(&page.coverage)))

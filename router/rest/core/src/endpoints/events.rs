@@ -9,15 +9,9 @@ use axum::{
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use http::{HeaderName, Method, header::CONTENT_TYPE};
-use ringhold_model::{
-    FeatureLevel,
-    config::Backend,
-    events::EventKind,
-    pattern::Pattern,
-    wire::{ChangeEvent, Fault},
-};
+use ringhold_model::{config::Backend, events::EventKind, pattern::Pattern, wire::ChangeEvent};
 use ringhold_router_core::{
-    cache::{Batch, Caller, Failure, Listener, Notice, Permission, Position, Reach, Reason, Scope},
+    cache::{Batch, Caller, Listener, Notice, Permission, Position, Reach, Scope},
     usage::{self, Reservation},
 };
 use serde::Deserialize;
@@ -125,10 +119,7 @@ async fn events(api: Arc<ApiState>, input: Input<Nothing, EventsParams>) -> Resu
     let (headers, deadline) = (&input.head.headers, input.deadline);
     let filter = Filter::new(admitted_caller(&input.head.extensions)?.clone(), input.query)?;
     let namespace = namespace_name(headers)?;
-    if !api.to_api_error(api.cache.supports(FeatureLevel::CHANGE_FEED, deadline).await, CallKind::Read)? {
-        let fault = Fault::Unsupported("change events work when all nodes are upgraded".into());
-        return Err(api.error(&Failure::not_applied(Reason::Refused(fault)), CallKind::Read));
-    }
+    api.await_open(deadline, CallKind::Read).await?;
     let mut memory = Reservation::default();
     memory.resize(STREAM_BYTES).map_err(|error| out_of_memory(error, CallKind::Read))?;
     let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());

@@ -15,7 +15,7 @@ use http::{
     HeaderName, HeaderValue, StatusCode,
     header::{AGE, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE},
 };
-use ringhold_model::{FeatureLevel, Version};
+use ringhold_model::Version;
 use ringhold_router_core::cache::RateLimitStatus;
 use smallvec::SmallVec;
 use tokio::time::Instant;
@@ -217,10 +217,9 @@ impl From<Version> for EntityTag {
 
 impl EntityTag {
     /// Returns the tag for a response that shows a whole item. The tag is weak, because the remaining TTL and access
-    /// count change while the version stays the same. Up to feature level 1 it is strong, because routers of that level
-    /// do not accept weak tags in `If-Match`.
-    pub(crate) fn of_item(version: Version, level: FeatureLevel) -> Self {
-        Self { version, is_weak: level >= FeatureLevel::WEAK_ETAGS }
+    /// count change while the version stays the same.
+    pub(crate) const fn of_item(version: Version) -> Self {
+        Self { version, is_weak: true }
     }
 }
 
@@ -348,9 +347,7 @@ mod tests {
         };
         for version in [Version::default(), Version { epoch: Epoch(u64::MAX), seq: u64::MAX }] {
             assert_eq!(etag(version.into()), format!("\"{version}\""));
-            let of_item = |level| etag(EntityTag::of_item(version, level));
-            assert_eq!(of_item(FeatureLevel::V1), format!("\"{version}\""));
-            assert_eq!(of_item(FeatureLevel::CURRENT), format!("W/\"{version}\""));
+            assert_eq!(etag(EntityTag::of_item(version)), format!("W/\"{version}\""));
         }
     }
 }

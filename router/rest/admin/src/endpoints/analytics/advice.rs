@@ -2,12 +2,11 @@
 
 mod sentences;
 
-use std::{collections::BTreeMap, iter::zip, sync::Arc};
+use std::{iter::zip, sync::Arc};
 
 use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
-    FeatureLevel,
     cluster::{ClusterState, Field},
     config::{Backend, CacheConfig, Strategy},
     key::DEFAULT_NAMESPACE,
@@ -128,7 +127,6 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
         config,
         counts,
         misses: MissCounts::default(),
-        is_upgraded: state.level >= FeatureLevel::ADVISER,
         is_enabled: nodes.iter().any(|node| node.is_enabled),
         items: nodes.iter().map(|node| node.items).max().unwrap_or(0),
         bytes: nodes.iter().map(|node| node.bytes).max().unwrap_or(0),
@@ -138,21 +136,13 @@ fn situation<'a>(state: &'a ClusterState, nodes: &[SimulationsReply]) -> Situati
 }
 
 async fn advice(api: Arc<ApiState>, input: Input) -> Result<Covered<AdviceResponse>, ApiError> {
-    let is_upgraded =
-        api.to_api_error(api.cache.supports(FeatureLevel::ADVISER, input.deadline).await, CallKind::Read)?;
-    let mut reads = BTreeMap::new();
+    api.await_open(input.deadline, CallKind::Read).await?;
     let view = api.shared.view.load_full();
-    let (nodes, coverage) = match is_upgraded {
-        true => {
-            let findings =
-                api.cache.findings(DiagnosisRequest { with_spaces: true, ..Default::default() }, input.deadline);
-            let (nodes, findings) = join(api.cache.simulations(input.deadline), findings).await;
-            reads = findings.reads();
-            let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
-            (nodes.into_iter().filter_map(|(_, node)| node).collect(), coverage)
-        }
-        false => (Vec::new(), api.full_coverage()),
-    };
+    let findings = api.cache.findings(DiagnosisRequest { with_spaces: true, ..Default::default() }, input.deadline);
+    let (nodes, findings) = join(api.cache.simulations(input.deadline), findings).await;
+    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let nodes: Vec<_> = nodes.into_iter().filter_map(|(_, node)| node).collect();
+    let mut reads = findings.reads();
     let mut situation = situation(&view.state, &nodes);
     reads.retain(|(namespace, backend), _| *backend == Backend::Memory && view.state.shares_memory(*namespace));
     reads.values().for_each(|sums| situation.misses.add(&sums.misses));
@@ -175,7 +165,6 @@ fn example_situation() -> Situation<'static> {
             misses_by_size: [39e4, 28e4, 19e4, 10e4, 7e4],
         },
         misses: MissCounts([9_000, 120_000, 1_000, 0, 0, 0, 60_000]),
-        is_upgraded: true,
         is_enabled: true,
         items: 90_000,
         bytes: 100 << 20,

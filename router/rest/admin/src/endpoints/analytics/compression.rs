@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use http::Method;
 use ringhold_model::{
-    FeatureLevel,
     cluster::Field,
     config::{Backend, CacheConfig, CompressionMethod},
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
@@ -71,7 +70,6 @@ struct Situation<'a> {
     has_own_item_limit: bool,
     method: CompressionMethod,
     is_default_backend: bool,
-    is_upgraded: bool,
     nodes: Vec<CompressionReply>,
 }
 
@@ -102,7 +100,6 @@ impl Situation<'_> {
         let name = self.namespace;
         let is_chosen = self.config.compression_enabled && self.method == CompressionMethod::Dictionary;
         let (text, gain) = match self.gain() {
-            _ if !self.is_upgraded => ("Dictionary compression works when all nodes are upgraded.".to_owned(), None),
             _ if self.config.encryption_enabled => {
                 (format!("The namespace `{name}` encrypts its values, which rules out dictionary compression."), None)
             }
@@ -169,25 +166,16 @@ async fn compression(
 ) -> Result<Covered<CompressionResponse>, ApiError> {
     let (headers, deadline) = (&input.head.headers, input.deadline);
     let id = api.namespace(headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    let is_upgraded =
-        api.to_api_error(api.cache.supports(FeatureLevel::DICTIONARIES, deadline).await, CallKind::Read)?;
     let view = api.shared.view.load_full();
-    let (nodes, coverage) = match is_upgraded {
-        true => {
-            let nodes = api.cache.compression(CompressionRequest::new(id, input.query.estimate), deadline).await;
-            let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
-            (nodes.into_iter().filter_map(|(_, node)| node).collect(), coverage)
-        }
-        false => (Vec::new(), api.full_coverage()),
-    };
+    let nodes = api.cache.compression(CompressionRequest::new(id, input.query.estimate), deadline).await;
+    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
     let situation = Situation {
         namespace: namespace_name(headers)?,
         config: view.state.config_of(id, Backend::Memory).0,
         has_own_item_limit: view.state.sets(id, Backend::Memory, Field::MaxItems),
         method: view.state.compression_method(id),
         is_default_backend: view.default_backend() == Backend::Memory,
-        is_upgraded,
-        nodes,
+        nodes: nodes.into_iter().filter_map(|(_, node)| node).collect(),
     };
     Ok(Covered(situation.response(input.query.estimate), coverage_counts(&coverage)))
 }
@@ -202,7 +190,6 @@ fn example() -> CompressionResponse {
         has_own_item_limit: false,
         method: CompressionMethod::Lz4,
         is_default_backend: true,
-        is_upgraded: true,
         nodes: vec![node],
     };
     situation.response(true)

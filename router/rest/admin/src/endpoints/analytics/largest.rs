@@ -22,7 +22,6 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::{PATTERN, Rows, optional_pattern};
-use crate::endpoints::diagnostics::require_upgraded;
 
 pub(super) fn definition() -> Endpoint {
     let about = "Each node scans the items for which it is the primary. If its time runs out first, the result has `is_sample` set.";
@@ -89,8 +88,7 @@ impl Largest {
 }
 
 async fn largest(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Covered<Largest>, ApiError> {
-    require_upgraded(&api, input.deadline).await?;
-    let backend = api.backend_now(input.query.backend);
+    let backend = api.backend(input.query.backend, input.deadline, CallKind::Read).await?;
     let (found, coverage) = match api.namespace(&input.head.headers, input.deadline, CallKind::Read).await? {
         None => (LargestKeysReply::default(), api.full_coverage()),
         Some(namespace) => {

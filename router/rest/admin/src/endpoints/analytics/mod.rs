@@ -16,7 +16,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use futures_util::future::join;
 use http::Method;
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     config::Backend,
     key::NO_NAMESPACE,
     wire::{AnalyticsRequest, DiagnosisRequest, HotKeys, SpaceStats, Survey, Usage},
@@ -242,9 +242,5 @@ async fn surveyed(
     let filter = Filter { namespace, backend, pattern: input.query.pattern() };
     let surveyed = api.cache.survey(filter, input.deadline).await;
     let surveyed = surveyed.map_err(|failure| api.error(&failure, CallKind::Read))?;
-    let is_mixed = api.shared.view.load().state.level < FeatureLevel::SAMPLED_PATTERNS;
-    if is_mixed && filter.pattern.is_some() && surveyed.survey.is_sample() {
-        return Err(ApiError::Conflict("With this many items, a pattern works when all nodes are upgraded".into()));
-    }
     Ok((surveyed.survey, surveyed.coverage))
 }

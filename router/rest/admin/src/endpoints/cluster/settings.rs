@@ -103,7 +103,7 @@ async fn patch(
 ) -> Result<Tagged<Covered<SettingsChangeResponse>>, ApiError> {
     let deadline = input.deadline;
     // This waits for a new cluster to reach its feature level.
-    api.to_api_error(api.cache.supports(FeatureLevel::AUDITED_SETTINGS, deadline).await, CallKind::Write)?;
+    api.await_open(deadline, CallKind::Write).await?;
     let Some(command) = input.body.command(api.shared.view.load().state.level) else {
         return Err(input.invalid_body("Give at least one setting to change"));
     };

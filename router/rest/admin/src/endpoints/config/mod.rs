@@ -8,7 +8,7 @@ use std::{borrow::Cow, sync::Arc};
 
 use http::{HeaderMap, Method};
 use ringhold_model::{
-    FeatureLevel, NamespaceId,
+    NamespaceId,
     cluster::{ClusterState, Command, Field as Setting, Owner, Purpose, Section, backend_edits},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, CompressionMethod, ConfigPatch, DEFAULT_TTL_MAX_SECONDS,
@@ -318,7 +318,7 @@ struct Target {
 /// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
 async fn current_namespace(api: &ApiState, headers: &HeaderMap, deadline: Deadline) -> Result<NamespaceId, ApiError> {
     // What a change covers depends on the feature level, so wait for a new cluster to reach its own.
-    api.to_api_error(api.cache.supports(FeatureLevel::COVERING_FIELDS, deadline).await, CallKind::Write)?;
+    api.await_open(deadline, CallKind::Write).await?;
     api.to_api_error(api.cache.present_namespace(namespace_name(headers)?, deadline).await, CallKind::Write)
 }
 

@@ -60,7 +60,7 @@ pub struct ConfigResponse {
     pub(super) write_behind_ack: &'static str,
     #[schema(required = false, schema_with = compression_method)]
     pub(super) compression_method: &'static str,
-    /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
+    /// Where each field of `config` gets its value from.  
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
     /// The version of the configuration, which changes whenever the configuration does.
@@ -80,7 +80,7 @@ pub struct ConfigChangeResponse {
     pub(super) write_behind_ack: &'static str,
     #[schema(required = false, schema_with = compression_method)]
     pub(super) compression_method: &'static str,
-    /// Where each field of `config` gets its value from. Routers of earlier releases omit it.
+    /// Where each field of `config` gets its value from.  
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     pub(super) sources: Sources,
     /// The version of the configuration, which changes whenever the configuration does.

@@ -26,7 +26,7 @@ const BY_ADDRESS: &str = "An IP address, with or without a port.";
 
 pub(super) fn definitions() -> [Endpoint; 3] {
     let tag = "diagnostics";
-    let running = "The routers that are running. Routers of releases before 0.3.0 are not listed.";
+    let running = "The routers that are running.";
     let closes = "Closes the connections that meet all given conditions, on all routers, except the one of this request. The effect is \
         that of a network failure: clients reconnect, unless their credential is revoked.";
     [

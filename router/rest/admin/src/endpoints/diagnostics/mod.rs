@@ -7,15 +7,7 @@ mod slow_log;
 mod top;
 mod why;
 
-use ringhold_model::FeatureLevel;
-use ringhold_rest_core::{
-    context::state::ApiState,
-    definition::Endpoint,
-    error::{ApiError, CallKind},
-    openapi::schema,
-    parse::Limits,
-};
-use ringhold_rpc::Deadline;
+use ringhold_rest_core::{definition::Endpoint, openapi::schema, parse::Limits};
 use utoipa::openapi::schema::ArrayBuilder;
 
 /// The API key in the examples.
@@ -34,14 +26,6 @@ pub(super) fn gaps() -> ArrayBuilder {
         "The reasons why a router may be missing from this response. Empty if all routers contributed.",
         schema::text(""),
     )
-}
-
-/// Fails with 409 unless all nodes run a release that has these diagnostics.
-pub(super) async fn require_upgraded(api: &ApiState, deadline: Deadline) -> Result<(), ApiError> {
-    match api.to_api_error(api.cache.supports(FeatureLevel::DIAGNOSTICS, deadline).await, CallKind::Read)? {
-        true => Ok(()),
-        false => Err(ApiError::Conflict("This call works when all nodes are upgraded".into())),
-    }
 }
 
 /// Turns an empty string into `None`.

@@ -29,7 +29,7 @@ use ringhold_rpc::Deadline;
 use serde::Serialize;
 use utoipa::{ToSchema, openapi::schema::ObjectBuilder};
 
-use super::{EXAMPLE_CALLER, gaps, present, require_upgraded};
+use super::{EXAMPLE_CALLER, gaps, present};
 
 /// The timeout for the other routers' invalidations, which must not hold up the rest of the answer.
 const ROUTERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -255,7 +255,7 @@ async fn why(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Result<
     let (caller, deadline) = (admitted_caller(&input.head.extensions)?, input.deadline);
     let key = parse::path_key(input.path_parameter(), &api.options().limits)?;
     api.to_api_error(caller.check_key(&key), CallKind::Read)?;
-    require_upgraded(&api, deadline).await?;
+    api.await_open(deadline, CallKind::Read).await?;
     let (name, backend) = (namespace_name(&input.head.headers)?, api.backend_now(input.query.backend));
     api.check_configured(backend, &["query", "backend"], deadline).await?;
     let mut why = Why::new(&key, name, backend);

@@ -11,7 +11,6 @@ use std::sync::Arc;
 
 use http::Method;
 use ringhold_model::{
-    FeatureLevel,
     cluster::Purpose,
     document::{self, Document, Format},
     wire::HistoryRequest,
@@ -157,7 +156,7 @@ async fn submit(api: Arc<ApiState>, mut input: Input<Submission>, kind: CallKind
     let (mut document, warnings) = parsed.map_err(invalid)?;
     api.catch_up(kind, input.deadline).await?;
     // What a document means depends on the feature level, so wait for a new cluster to reach its own.
-    api.to_api_error(api.cache.supports(FeatureLevel::COVERING_FIELDS, input.deadline).await, kind)?;
+    api.await_open(input.deadline, kind).await?;
     let view = api.shared.view.load_full();
     view.state.fill_in_defaults(&mut document.desired, prune);
     view.state.resolve_inheritance(&mut document.desired, prune);

@@ -193,11 +193,6 @@ impl Proposal {
     /// If the changes then fail, those namespaces stay empty and unconfigured, as after a write that failed.
     async fn propose<B>(&self, api: &ApiState, input: &Input<B>) -> Result<Option<u64>, ApiError> {
         let (deadline, kind) = (input.deadline, CallKind::Write);
-        if !self.changes.is_empty()
-            && !api.to_api_error(api.cache.supports(FeatureLevel::CONFIG_FIELDS, deadline).await, kind)?
-        {
-            return Err(ApiError::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade), kind));
-        }
         let create = |name: String| async move { api.cache.make_namespace(&name, deadline).await.map(drop) };
         let creations = stream::iter(self.new_namespaces.clone()).map(create).buffer_unordered(CREATIONS_MAX);
         api.to_api_error(creations.try_collect::<()>().await, kind)?;

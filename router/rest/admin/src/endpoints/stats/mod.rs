@@ -61,7 +61,7 @@ struct Stats {
     capacity: Capacity,
     config: ConfigBody,
     raw_stats: RawStats,
-    /// The reads of the last minutes. Like `misses_by_cause`, it is omitted until all nodes are upgraded.
+    /// The reads of the last minutes. Like `misses_by_cause`, it is omitted if no node has reported it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(inline, nullable = false)]
     recent: Option<RecentReads>,

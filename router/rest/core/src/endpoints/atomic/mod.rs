@@ -50,10 +50,9 @@ pub(crate) async fn getset(
     let deadline = request.deadline(api);
     let key = path_key(api, caller, request.path, GETSET_PATH)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let mut set = request.parse_body(api, &body, &set::request::ITEM.with_key_in_path(true), |limits, names| {
+    let set = request.parse_body(api, &body, &set::request::ITEM.with_key_in_path(true), |limits, names| {
         set::request::parse_with(&body, Some(key), limits, names)
     })?;
-    api.downgrade_stale_ttl(&mut set).await?;
     let action = Action::Swap { n: 0, record: set.record() };
     let respond = |outcome: Outcome<'_>, backend| {
         let Outcome::Swapped { version, ttl_ms, strategy, copies, previous } = outcome else { return None };

@@ -45,16 +45,13 @@ pub(crate) async fn set_batch(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let mut items = request
+    let items = request
         .parse_body(api, &body, &set::request::ITEM, |limits, names| request::parse_set_with(&body, limits, names))?;
     refuse_in_headers(
         request.parsed.conditions()?,
         |condition| items.iter().flatten().all(|set| set.when.contains(condition)),
         "give its items `if_version` or `if_absent`",
     )?;
-    for set in items.iter_mut().flatten() {
-        api.downgrade_stale_ttl(set).await?;
-    }
     let (results, coverage) = store(api, caller, request.parsed.namespace()?, &items).await?;
     Ok(ItemResponse::covered(coverage, results.into_writes(&coverage)))
 }
@@ -89,7 +86,7 @@ pub(crate) async fn get_batch(
     request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
-    let query = api.read_query(request.query, &super::get::query::READ_BATCH, request.parsed).await?;
+    let query = api.read_query(request.query, &super::get::query::READ_BATCH, request.parsed)?;
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
     let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());

@@ -66,7 +66,6 @@ fn set_batch() -> ObjectBuilder {
     )
 }
 
-/// The added fields are optional, because routers of earlier releases omit them.
 fn warm() -> ObjectBuilder {
     let evicted = "The number of items evicted from the namespace meanwhile, also by other writers.";
     let by =

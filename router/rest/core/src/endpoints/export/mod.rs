@@ -21,7 +21,7 @@ use http::{
     Method,
     header::{CONTENT_DISPOSITION, CONTENT_TYPE},
 };
-use ringhold_model::{FeatureLevel, NamespaceId, config::Backend, omitted::Omitted, wire::ScanContent};
+use ringhold_model::{NamespaceId, config::Backend, omitted::Omitted, wire::ScanContent};
 use ringhold_router_core::{
     cache::{Coverage, Entry, Failure, Filter, Page, PageRequest, Permission, Reach, Scope, UsedBackends},
     usage,
@@ -245,12 +245,7 @@ impl Export {
         (backend, from_hash): (Backend, u64),
     ) -> Result<(Source, Page), Failure> {
         let filter = Filter { namespace, backend, pattern: self.pattern.as_deref() };
-        let content = match self.api.shared.view.load().state.level {
-            level if level >= FeatureLevel::SCAN_NOTES => ScanContent::Readable,
-            level if level >= FeatureLevel::EXPORT_SCANS => ScanContent::Exported,
-            _ => ScanContent::Full,
-        };
-        let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
+        let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content: ScanContent::Readable };
         // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,
         // so a later one would extend the items' lifetime whenever a node responds slowly.
         let now_ms = self.api.shared.view.agreed_ms();

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ringhold_model::{FeatureLevel, Version, wire::Ttl};
+use ringhold_model::Version;
 use ringhold_router_core::cache::{Call, Loading, One, Outcome, Permission, Reach, Scope};
 
 use super::{
@@ -12,16 +12,14 @@ use super::{
 };
 use crate::{
     context::{parsed_headers::ParsedHeaders, state::ApiState},
-    endpoints::set::request::SetRequest,
     error::{ApiError, CallKind},
     parse::names::Names,
     respond::ItemResponse,
 };
 
 impl ApiState {
-    /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist. Below
-    /// level 7, it overrides `peek`.
-    pub(crate) async fn read_query(
+    /// Parses the query of a read.
+    pub(crate) fn read_query(
         &self,
         query: Option<&str>,
         names: &Names<'_>,
@@ -30,25 +28,7 @@ impl ApiState {
         if query.is_none() {
             return Ok(ReadQuery::default());
         }
-        let query = query::read_with(query, &names.within(&parsed.surroundings(self, query)))?;
-        let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
-        let is_peek =
-            query.is_peek && (!takes_stale || self.shared.view.load().state.level >= FeatureLevel::STALE_PEEKS);
-        Ok(ReadQuery { takes_stale, is_peek, ..query })
-    }
-
-    /// Drops a write's `stale_ttl` below feature level 2, where some nodes cannot keep stale items.
-    pub(crate) async fn downgrade_stale_ttl(&self, set: &mut SetRequest<'_>) -> Result<(), ApiError> {
-        if let Ttl::ThenStale { ttl_ms, .. } = set.ttl
-            && !self.has_stale_items(CallKind::Write).await?
-        {
-            set.ttl = ttl_ms.map_or(Ttl::Default, Ttl::Millis);
-        }
-        Ok(())
-    }
-
-    async fn has_stale_items(&self, kind: CallKind) -> Result<bool, ApiError> {
-        self.to_api_error(self.cache.supports(FeatureLevel::STALE_ITEMS, self.deadline()).await, kind)
+        query::read_with(query, &names.within(&parsed.surroundings(self, query)))
     }
 
     /// Returns the claim settings of a read with `lease`, which also needs the scope `write`. Returns `None` for a read

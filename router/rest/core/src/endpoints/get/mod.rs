@@ -35,7 +35,7 @@ pub(crate) async fn get(
     mut request: ItemRequest<'_>,
 ) -> Result<ItemResponse, ApiError> {
     let key = path_key(api, caller, request.path, GET_PATH)?;
-    let query = api.read_query(request.query, &query::READ, request.parsed).await?;
+    let query = api.read_query(request.query, &query::READ, request.parsed)?;
     if !request.body.is_end_stream() {
         Box::pin(request.check_ignored_body(api, &query::READ)).await?;
     }
@@ -45,7 +45,7 @@ pub(crate) async fn get(
     let sent_ms = wall_ms();
     let respond = |outcome: Outcome<'_>, loader: Loader| match outcome {
         Outcome::Hit(item) => {
-            let tag = EntityTag::of_item(item.version, api.shared.view.load().state.level);
+            let tag = EntityTag::of_item(item.version);
             let (status, read_ms) = status_of(&item, sent_ms);
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
                 return unmet(when, at, (item.version, tag)).map(|response| response.with_status(status));
@@ -78,7 +78,7 @@ pub(crate) async fn get(
             match api.to_api_error(api.cache.one(call, &op, respond).await, CallKind::Read)? {
                 Ok(response) => response,
                 Err(item) => {
-                    Ok(Box::pin(large_hit(api, key.to_string(), *item, api.backend_now(query.backend), sent_ms)).await)
+                    Ok(Box::pin(large_hit(key.to_string(), *item, api.backend_now(query.backend), sent_ms)).await)
                 }
             }
         }
@@ -111,8 +111,8 @@ pub(super) fn status_of(item: &ItemRef<'_>, sent_ms: u64) -> (CacheStatus, u64) 
 }
 
 /// Converts a large structure to JSON on a blocking thread.
-async fn large_hit(api: &ApiState, key: String, item: Item, backend: Backend, sent_ms: u64) -> ItemResponse {
-    let tag = EntityTag::of_item(item.version, api.shared.view.load().state.level);
+async fn large_hit(key: String, item: Item, backend: Backend, sent_ms: u64) -> ItemResponse {
+    let tag = EntityTag::of_item(item.version);
     let render = move || {
         let item = item.borrow();
         let (status, read_ms) = status_of(&item, sent_ms);

@@ -2,10 +2,7 @@
 
 use std::borrow::Cow;
 
-use ringhold_commands::FIELD_TTLS_NOT_UPGRADED;
-use ringhold_model::{
-    FeatureLevel, Generation, config::Backend, members::split_deadlines, omitted::Omitted, wire::Action,
-};
+use ringhold_model::{Generation, config::Backend, omitted::Omitted, wire::Action};
 use ringhold_router_core::{
     cache::{One, Outcome, Reads},
     usage,
@@ -22,9 +19,9 @@ use crate::{
         items::ON_WORKER_BYTES_MAX,
         set::request::{ItemFault, SetRequest},
     },
-    error::{ApiError, CallKind, FieldFault},
+    error::{ApiError, CallKind},
     json::Piece,
-    parse::{self, options::Surroundings},
+    parse::options::Surroundings,
 };
 
 /// An unparsed item that is buffered until its batch is full.
@@ -93,7 +90,7 @@ impl Import<'_> {
                     request::parse_with(&buffered.piece(), limits, self.terms, &names, &mut self.summary.ignored_fields)
                 }
             };
-            let piece = parsed.and_then(|piece| self.accept(piece, at));
+            let piece = parsed.inspect(|piece| self.note_piece(piece, at));
             let at = at.saturating_sub(self.prepended_lines);
             match piece {
                 Ok(ImportPiece::Item(item)) => valid.push((at, item)),
@@ -140,27 +137,10 @@ impl Import<'_> {
         parsed
     }
 
-    /// Checks a parsed piece. `ringhold import` sends an export's closing line first, so that the export time is
+    /// Notes what a parsed piece says about the export. `ringhold import` sends an export's closing line first, so that the export time is
     /// known before the items arrive.
-    fn accept<'h>(&mut self, mut piece: ImportPiece<'h>, at: u64) -> Result<ImportPiece<'h>, ItemFault<'h>> {
-        let limits = &self.api.options().limits;
-        // Until all nodes support this data type, such as a list, the value is stored as plain JSON.
-        if let ImportPiece::Item(item) = &mut piece
-            && item.set.data_type.level() > self.api.shared.view.load().state.level
-        {
-            item.set.value = item.set.data_type.to_json(&item.set.value).into_owned().into();
-            item.set.data_type = item.set.data_type.data_type().into();
-            parse::value::check_size(&item.set.value, limits)
-                .map_err(|error| ItemFault { key: Some(item.set.key.clone()), error })?;
-        }
-        if let ImportPiece::Item(item) = &piece
-            && self.api.shared.view.load().state.level < FeatureLevel::FIELD_TTLS
-            && !split_deadlines(item.set.data_type, &item.set.value).1.is_empty()
-        {
-            let fault = FieldFault::new("not_available", &["body", "field_ttls_ms"], FIELD_TTLS_NOT_UPGRADED);
-            return Err(ItemFault { key: Some(item.set.key.clone()), error: ApiError::invalid(fault) });
-        }
-        match &piece {
+    fn note_piece(&mut self, piece: &ImportPiece<'_>, at: u64) {
+        match piece {
             ImportPiece::Tail { exported_at_ms } => {
                 if at == 1 {
                     self.terms.exported_at_ms = *exported_at_ms;
@@ -171,7 +151,6 @@ impl Import<'_> {
             ImportPiece::Item(item) => self.awaits_closing_line |= item.is_exported,
             ImportPiece::Expired => self.awaits_closing_line = true,
         }
-        Ok(piece)
     }
 
     async fn store(&mut self, places: &[u64], items: &[&ImportItem<'_>]) -> Result<(), ApiError> {

@@ -22,7 +22,7 @@ use std::{
 use axum::body::Body;
 use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use http_body_util::BodyExt;
-use ringhold_model::{FeatureLevel, Generation, NamespaceId, config::Backend, text::Decoder, wire::Condition};
+use ringhold_model::{Generation, NamespaceId, config::Backend, text::Decoder, wire::Condition};
 use ringhold_router_core::{
     cache::{self, Evicted, Evictions, Permission, Reach, Scope},
     usage::{self, Reservation},
@@ -41,7 +41,7 @@ use super::export::document;
 use crate::{
     context::state::{ApiState, check_coding, coverage_counts, namespace_name},
     definition::{Covered, Endpoint, EndpointBuilder, Input, Raw},
-    error::{ApiError, CallKind, FieldFault},
+    error::{ApiError, CallKind},
     json::{Format, Layout, Splitter},
     openapi::{
         example::{COVERAGE, field_fault},
@@ -154,7 +154,7 @@ struct Import<'c> {
 async fn import(api: Arc<ApiState>, input: Input<Raw, ImportParams>) -> Result<Covered<Imported>, ApiError> {
     let format = format_of(&input.head.headers)?;
     let namespace = api.namespace_for_write(&input.head.headers, input.deadline).await?;
-    let mut import = Import::start(&api, &input.head, namespace, input.query.on_full, input.query.on_conflict).await?;
+    let mut import = Import::start(&api, &input.head, namespace, input.query.on_full, input.query.on_conflict)?;
     import.read_all(input.body.0, format).await.map_err(|error| error.after(import.summary.counts.stored))?;
     let evicted = import.evictions.since(&api.cache, namespace, api.deadline()).await;
     Ok(Covered(import.summary.finish(evicted), coverage_counts(&import.coverage)))
@@ -166,19 +166,13 @@ fn format_of(headers: &HeaderMap) -> Result<Format, ApiError> {
 }
 
 impl<'c> Import<'c> {
-    async fn start(
+    fn start(
         api: &'c ApiState,
         head: &'c Parts,
         namespace: NamespaceId,
         mode: Mode,
         on_conflict: OnConflict,
     ) -> Result<Self, ApiError> {
-        let supports = async |level| api.to_api_error(api.cache.supports(level, api.deadline()).await, CallKind::Write);
-        let takes_bytes = supports(FeatureLevel::TYPED_VALUES).await?;
-        if mode != Mode::Evict && !supports(FeatureLevel::IMPORT_MODES).await? {
-            let text = "Previews and on_full=refuse work when all nodes are upgraded";
-            return Err(ApiError::invalid(FieldFault::new("not_available", &["query"], text)));
-        }
         let (view, if_absent) = (api.shared.view.load_full(), on_conflict == OnConflict::Skip);
         condition::refuse_in_headers(
             &condition::in_headers(&head.headers)?,
@@ -195,7 +189,7 @@ impl<'c> Import<'c> {
             if_absent,
             mode,
             capacity: CapacityCheck::new(api, namespace, if_absent),
-            terms: Terms { now_ms: api.shared.view.agreed_ms(), exported_at_ms: None, takes_bytes },
+            terms: Terms { now_ms: api.shared.view.agreed_ms(), exported_at_ms: None },
             awaits_closing_line: false,
             prepended_lines: 0,
             layout: None,

@@ -113,7 +113,7 @@ pub(super) const fn name_of(limit: &Limit) -> &'static str {
 async fn preview(api: Arc<ApiState>, input: Input<Raw, PreviewParams>) -> Result<Success<Preview>, ApiError> {
     let format = super::format_of(&input.head.headers)?;
     let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    let mut import = Import::start(&api, &input.head, namespace, Mode::Preview, input.query.on_conflict).await?;
+    let mut import = Import::start(&api, &input.head, namespace, Mode::Preview, input.query.on_conflict)?;
     import.read_all(input.body.0, format).await?;
     Ok(Success(Preview {
         limits: import.capacity.limits().map(|(backend, limit)| LimitBody::new(backend, limit)).collect(),

@@ -83,8 +83,6 @@ pub struct Terms {
     pub now_ms: u64,
     /// The export time of items that have no `exported_at` of their own. Their TTLs count from it.
     pub exported_at_ms: Option<u64>,
-    /// Whether all nodes can store raw bytes and structures. If not, such values are stored in their JSON form.
-    pub takes_bytes: bool,
 }
 
 impl ImportItem<'_> {
@@ -253,7 +251,7 @@ fn build<'a>(
     // The size is checked later, on the value as it will be stored.
     let any_size = Limits { value_bytes: usize::MAX, ..*limits };
     let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None, &ITEM);
-    let set = set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits));
+    let set = set.and_then(|set| form.decode(set, location, limits));
     // An export time in the future, from a clock that is ahead, gives an age of 0.
     let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));
     match set.and_then(|set| field_ttls::add(set, field_ttls_ms, (terms.now_ms, age_ms), location)) {

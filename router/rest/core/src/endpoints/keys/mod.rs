@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use http::Method;
 use ringhold_model::{
-    FeatureLevel,
     cluster::ClusterState,
     config::Backend,
     wire::{ItemRef, ScanContent},
@@ -210,10 +209,7 @@ async fn scan(
     let view = api.shared.view.load_full();
     let (walk, start) = position(&view.state, filter, text)?;
     let records_max = limit as usize;
-    // Below feature level 2, nodes return tags only together with values.
-    let content =
-        if view.state.level < FeatureLevel::DESCRIBED_SCANS { ScanContent::Full } else { ScanContent::Described };
-    let request = PageRequest { filter, from_hash: start.from_hash, records_max, content };
+    let request = PageRequest { filter, from_hash: start.from_hash, records_max, content: ScanContent::Described };
     let failed = |failure| api.error(&failure, CallKind::Read);
     let page = api.cache.whole_tagged_page(request, tag, deadline).await.map_err(failed)?;
     let mut coverage = page.coverage;
@@ -224,8 +220,7 @@ async fn scan(
         total_keys = Some(total.count);
     }
     let next_cursor = page.next_hash.map(|from_hash| Cursor { from_hash, ..start }.encode(&walk));
-    let mut keys: Vec<_> = page.entries.iter().map(|entry| Entry::new(entry.key(), &entry.item.borrow())).collect();
-    keys.retain(|entry| tag.is_none_or(|tag| entry.tags.iter().any(|own| own == tag)));
+    let keys = page.entries.iter().map(|entry| Entry::new(entry.key(), &entry.item.borrow())).collect();
     Ok((Page { total_keys, next_cursor, keys, ..Page::of(limit) }, coverage))
 }
 

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ringhold_model::{FeatureLevel, key::key_bytes};
+use ringhold_model::key::key_bytes;
 use serde::Deserialize;
 
 use super::{
@@ -49,20 +49,19 @@ pub(super) async fn get(api: Arc<ApiState>, input: Input<Nothing, PageQuery>) ->
             ApiError::invalid(FieldFault::new("value_error", &["query", "cursor"], message).with_text(cursor))
         })?,
     };
+    api.await_open(deadline, CallKind::Read).await?;
     let (selection, own_api) = (Selection { query: input.query, position }, api.clone());
     let task = async move {
-        // Without list support (an older node, or an external default backend), any list command would fail the
-        // request.
+        // With a default backend that cannot store lists, any list command would fail the request.
         let has_lists = own_api.cache.list_refusal().is_none();
         let structures = Structure::ALL.into_iter().filter(|structure| has_lists || *structure != Structure::List);
         let mut commands = vec![KeyCommand::new("type", &[])];
         for structure in structures {
             commands.extend([KeyCommand::new(structure.size_command(), &[]), selection.command(structure)]);
         }
-        let has_field_ttls = own_api.shared.view.load().state.level >= FeatureLevel::FIELD_TTLS;
-        commands.extend(has_field_ttls.then(|| selection.ttls_command()));
+        commands.push(selection.ttls_command());
         let respond = |replies: &[Value<'_>]| {
-            let ttls = replies.last().filter(|_| has_field_ttls).and_then(|ttls| ttls.items().ok());
+            let ttls = replies.last().and_then(|ttls| ttls.items().ok());
             selection.response(&target.key, replies, ttls.unwrap_or_default())
         };
         let body = run(&own_api, (&target, deadline), (&commands, Rollback::NotNeeded), respond).await?;

@@ -19,7 +19,7 @@ const READING: &str = "Sorted sets are ordered by score and lists by index; hash
     pages can repeat or skip members.";
 const CHANGING: &str = "Applies the changes in order, isolated from other requests, and all of them or none. The first member creates the \
     structure, and removing the last one deletes the key. `increment` and `pop` also need the scope `read`. Where structures cannot be \
-    stored, because a backend keeps the namespace's items or some nodes run an older release, the request is refused with 422.";
+    stored, because a backend keeps the namespace's items, the request is refused with 422.";
 
 pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 2] {
     let members = json!([{"member": "bob", "score": 7}, {"member": "ann", "score": 12.5}]);

@@ -26,7 +26,6 @@ use http::{
 };
 use ringhold_commands::Value;
 use ringhold_model::{
-    FeatureLevel,
     value::Kind,
     wire::{Action, Condition, ItemRef, NewRecord},
 };
@@ -193,9 +192,6 @@ async fn store(api: Arc<ApiState>, request: Request<Body>) -> Result<Response, A
     let needs_type = bytes.is_empty() && !query.tags.is_empty();
     let metadata = query.metadata(content_type.or(needs_type.then_some(media_type::OCTET_STREAM)))?;
     let call = target.call(&api)?;
-    if !api.to_api_error(api.cache.supports(FeatureLevel::TYPED_VALUES, call.deadline).await, CallKind::Write)? {
-        return Err(ApiError::unavailable("Bytes can be stored when all nodes are upgraded", CallKind::Write));
-    }
     let ((kind, value), when) = (Kind::of(&bytes), target.parsed.conditions()?);
     let record = NewRecord {
         metadata: metadata.as_deref(),

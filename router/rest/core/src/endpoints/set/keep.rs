@@ -1,16 +1,14 @@
 //! `set?keep_ttl=true` and `set?keep_kind=true`: overwrites an item, but keeps its TTL or the raw form of its value.
 //!
-//! From feature level 3 on, the key's primary keeps the TTL as part of the write. For `keep_kind`, and for `keep_ttl`
-//! on older clusters, the router reads the item and then writes on the condition that its version is unchanged. It
-//! retries if another write came in between.
+//! The key's primary keeps the TTL as part of the write. For `keep_kind`, the router reads the item and then writes on the
+//! condition that its version is unchanged. It retries if another write came in between.
 
 use ringhold_model::{
-    FeatureLevel, Version,
+    Version,
     value::Kind,
-    wire::{Action, Condition, Pick, Ttl},
+    wire::{Action, Condition, Pick},
 };
 use ringhold_router_core::cache::{Call, One, Outcome, Reads};
-use tokio::time::Instant;
 
 use super::{query::Keep, request::SetRequest, store};
 use crate::{
@@ -27,8 +25,6 @@ const ATTEMPTS_MAX: usize = 10;
 struct Existing {
     version: Version,
     kind: Kind,
-    /// A TTL that expires at the same time as the existing item.
-    ttl: Ttl,
 }
 
 /// Stores one item, keeping the properties selected by `keep`. If the key does not exist, the request is applied
@@ -37,27 +33,23 @@ pub(super) async fn set(
     api: &ApiState,
     context: WriteContext<'_>,
     mut request: SetRequest<'_>,
-    mut keep: Keep,
+    keep: Keep,
 ) -> Result<ItemResponse, ApiError> {
     let WriteContext { caller, parsed, deadline } = context;
-    if keep.ttl && api.to_api_error(api.cache.supports(FeatureLevel::KEEP_TTL, deadline).await, CallKind::Write)? {
-        (request.ttl, keep.ttl) = (request.ttl.or_keep(), false);
+    if keep.ttl {
+        request.ttl = request.ttl.or_keep();
     }
     let conditions = &request.when;
-    if !(keep.ttl || keep.kind) || conditions.contains(&Condition::Absent) {
+    if !keep.kind || conditions.contains(&Condition::Absent) {
         return store(api, context, &request).await;
     }
-    // Read from the primary, because the kept expiry time must be measured on the clock of the node that applies the
-    // write.
+    // Read from the primary, because it checks the version.
     let call = Call { caller, namespace: parsed.namespace()?, reads: Reads::Strict, deadline };
     for _ in 0..ATTEMPTS_MAX {
         let mut set = request.clone();
         match read_existing(api, call, &request).await? {
-            Some(Existing { version, kind, ttl }) => {
-                if keep.ttl {
-                    set.ttl = ttl;
-                }
-                if keep.kind && matches!(kind, Kind::Text | Kind::Bytes) {
+            Some(Existing { version, kind }) => {
+                if matches!(kind, Kind::Text | Kind::Bytes) {
                     make_raw(&mut set);
                 }
                 set.when.push(Condition::OneOf(vec![version]));
@@ -72,27 +64,17 @@ pub(super) async fn set(
             result => return result,
         }
     }
-    let detail = "Other clients keep writing to this key, so its TTL or kind cannot be kept. Nothing was changed";
+    let detail = "Other clients keep writing to this key, so its kind cannot be kept. Nothing was changed";
     Err(ApiError::Conflict(detail.into()))
 }
 
 async fn read_existing(api: &ApiState, call: Call<'_>, request: &SetRequest<'_>) -> Result<Option<Existing>, ApiError> {
-    let has_clock = api.to_api_error(api.cache.supports(FeatureLevel::PICKS, call.deadline).await, CallKind::Write)?;
-    let (action, start) = (if has_clock { Action::Pick(Pick::Nothing) } else { Action::Peek }, Instant::now());
     let existing = |outcome: Outcome<'_>| match outcome {
-        Outcome::Hit(item) => {
-            let owner_ms = item.value.first_chunk().filter(|_| has_clock).map(|clock| u64::from_le_bytes(*clock));
-            let ttl = match (item.ttl_ms, owner_ms) {
-                (None, _) => Ttl::Never,
-                (Some(ttl_ms), Some(owner_ms)) => Ttl::Until(owner_ms.saturating_add(ttl_ms)),
-                (Some(ttl_ms), None) => Ttl::Millis(ttl_ms.saturating_sub(start.elapsed().as_millis() as u64).max(1)),
-            };
-            Ok(Some(Existing { version: item.version, kind: item.data_type, ttl }))
-        }
+        Outcome::Hit(item) => Ok(Some(Existing { version: item.version, kind: item.data_type })),
         Outcome::Miss => Ok(None),
         outcome => Err(api.unexpected(Some(outcome), CallKind::Write)),
     };
-    let op = One { key: &request.key, backend: request.backend, action };
+    let op = One { key: &request.key, backend: request.backend, action: Action::Pick(Pick::Nothing) };
     api.to_api_error(api.cache.one(call, &op, existing).await, CallKind::Write)?
 }
 

@@ -21,14 +21,13 @@ use crate::{
 pub(crate) async fn set(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<ItemResponse, ApiError> {
     let deadline = request.deadline(api);
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
-    let (keep, mut set);
+    let (keep, set);
     {
         let surroundings = request.surroundings(api, &body);
         let names = request::ONE.within(&surroundings);
         keep = query::keep_with(request.query, &names)?;
         set = request::parse_with(&body, None, &api.options().limits, &names)?;
     }
-    api.downgrade_stale_ttl(&mut set).await?;
     let context = WriteContext { caller, parsed: request.parsed, deadline };
     match keep.ttl || keep.kind {
         false => store(api, context, &set).await,

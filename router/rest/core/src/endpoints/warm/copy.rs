@@ -7,7 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use ringhold_model::{
-    FeatureLevel, NamespaceId, Version,
+    NamespaceId, Version,
     config::Backend,
     wire::{Action, Condition, Conflict, Fault, History, ItemRef, NewRecord, Ttl},
 };
@@ -34,8 +34,8 @@ pub(super) struct Copier {
 /// A key that the target lacks.
 struct Claimed<'k> {
     key: &'k str,
-    /// The claim's token, or `None` below feature level 2. Another client's claim guards the copy equally well.
-    token: Option<Version>,
+    /// The claim's token. Another client's claim guards the copy equally well.
+    token: Version,
     /// Whether the claim is the copy's own and has not been used.
     needs_release: bool,
 }
@@ -70,16 +70,13 @@ impl Copier {
 
     async fn claim<'k>(&self, results: &mut Results<'k>, is_last: bool) -> Vec<Claimed<'k>> {
         let keys = std::mem::take(&mut results.open);
-        if self.api.shared.view.load().state.level < FeatureLevel::CLAIMS {
-            return keys.into_iter().map(|key| Claimed { key, token: None, needs_release: false }).collect();
-        }
         let lease_ms = CALLS_PER_CLAIM * self.api.deadline().remaining().as_millis() as u64;
         let claims = keys.iter().map(|key| self.in_target(key, Action::Claim { n: 0, seen: None, lease_ms }));
         let (outcomes, mut claimed) = (self.run(claims.collect()).await, Vec::new());
         for (key, outcome) in keys.into_iter().zip(outcomes) {
             match outcome {
                 OwnedOutcome::Claimed { token, is_own } => {
-                    claimed.push(Claimed { key, token: Some(token), needs_release: is_own });
+                    claimed.push(Claimed { key, token, needs_release: is_own });
                 }
                 OwnedOutcome::Failed(Failure { reason: Reason::Refused(Fault::TooManyLeases), .. }) if !is_last => {
                     results.open.push(key);
@@ -155,12 +152,12 @@ const fn concerns_one_item(failure: &Failure) -> bool {
 }
 
 /// Returns the conditions that the key is still missing, and that its claim has not ended.
-fn while_claimed(token: Option<Version>) -> Vec<Condition> {
-    [Condition::Absent].into_iter().chain(token.map(|token| Condition::OneOf(vec![token]))).collect()
+fn while_claimed(token: Version) -> Vec<Condition> {
+    vec![Condition::Absent, Condition::OneOf(vec![token])]
 }
 
 /// Returns the record that copies `item` with its access history. It uses the target's strategy.
-fn record<'a>(item: &ItemRef<'a>, tags: Vec<&'a str>, token: Option<Version>) -> NewRecord<'a> {
+fn record<'a>(item: &ItemRef<'a>, tags: Vec<&'a str>, token: Version) -> NewRecord<'a> {
     NewRecord {
         metadata: item.metadata,
         tags,

@@ -48,8 +48,6 @@ pub(super) struct Situation<'a> {
     pub(super) counts: ReadCounts,
     /// The misses since the nodes started, in the namespaces that share the memory.
     pub(super) misses: MissCounts,
-    /// Whether all nodes run a release that has the adviser.
-    pub(super) is_upgraded: bool,
     /// Whether any node samples its traffic.
     pub(super) is_enabled: bool,
     /// The most items on any node.
@@ -72,7 +70,6 @@ impl Situation<'_> {
     pub(super) fn obstacle(&self) -> Option<String> {
         let (strategy, sampled) = (self.config.strategy, self.counts.sampled_reads);
         Some(match self.binding_limit() {
-            _ if !self.is_upgraded => "The adviser works when all nodes are upgraded.".into(),
             _ if !self.is_enabled => "The adviser is turned off (`CACHE_ADVISER_ENABLED=false`).".into(),
             None => "Neither `max_memory` nor `max_items` is set, so the nodes evict nothing and there is nothing to compare.".into(),
             _ if strategy.is_in_tiers() => format!("With `{strategy}`, evicted items stay in their backend, so the hit ratio does not depend on the memory."),

@@ -62,6 +62,5 @@ fn without_predictions_the_reason_is_given() {
         response.advice[1].text.starts_with("These namespaces are left out")
             && response.advice[1].text.ends_with("`shop`.")
     );
-    assert_eq!(said(|situation| situation.is_upgraded = false), ["The adviser works when all nodes are upgraded."]);
     assert!(said(|situation| situation.config.max_memory = 0)[0].starts_with("Neither `max_memory` nor `max_items`"));
 }

@@ -55,7 +55,7 @@ pub struct NodeReport {
     pub holdings: Option<Holdings>,
     /// The node's fills, takeovers and lease status, or `None` if it did not respond.
     pub progress: Option<ProgressReply>,
-    /// The node's release, or `None` if it did not respond or is too old to report one.
+    /// The node's release, or `None` if it did not respond.
     pub release: Option<String>,
     /// The leader's record of the node's lease, or `None` if the leader did not respond or does not know the node yet.
     pub lease: Option<NodeLease>,

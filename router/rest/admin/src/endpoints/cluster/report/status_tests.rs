@@ -202,6 +202,6 @@ fn settings_are_shown() {
     assert_eq!(
         response["settings"],
         json!({"replication_factor": 2, "min_in_sync": 1, "moves_paused": false, "fill_bytes_per_s": 268_435_456,
-            "rehome_after_s": 60, "reset_after_s": 30})
+            "rehome_after_s": 60, "remove_after_s": 0, "reset_after_s": 30})
     );
 }

@@ -122,7 +122,7 @@ pub struct ClusterNode {
     /// The seconds since the node's process started. Null if the node did not respond.
     #[schema(required)]
     pub uptime_seconds: Option<u64>,
-    /// The Ringhold release that the node runs. Null if the node did not respond, or is too old to report its release.
+    /// The Ringhold release that the node runs. Null if the node did not respond.
     #[schema(required)]
     pub release: Option<String>,
     /// The node's failure domain, such as a rack or an availability zone. Empty if it has none.
