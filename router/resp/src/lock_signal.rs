@@ -1,8 +1,7 @@
 //! The fallback for python-redis-lock, which waits for the lock `lock:NAME` with `BLPOP lock-signal:NAME`.
 //!
-//! Its unlock script pushes an element onto that list. If lists are disabled, or a router of an older release handles
-//! the unlock, that element never arrives. So such a `BLPOP` also polls the lock itself, and replies with a made-up
-//! element once the lock is free.
+//! Its unlock script pushes an element onto that list. If the namespace cannot store lists, that element never arrives.
+//! So such a `BLPOP` also polls the lock itself, and replies with a made-up element once the lock is free.
 //!
 //! A credential that may access the lock but not the list, such as one limited to `lock:*`, only polls the lock. It
 //! never reads or changes the list.

@@ -1,9 +1,8 @@
 //! Replacements for the scripts of two Python libraries that use lists: the moving window of `limits`, and
 //! python-redis-lock.
 //!
-//! These libraries work on release `1f45d4b`, which has no lists. They must keep working where lists are not supported,
-//! and with the keys that this older release has written. So these scripts run in place of the libraries' own, and use
-//! a list wherever they can.
+//! These libraries must also work in a namespace that cannot store lists, because a backend keeps its items. So these
+//! scripts run in place of the libraries' own, and use a list wherever they can.
 
 use std::{
     collections::HashMap,

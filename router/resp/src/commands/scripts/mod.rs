@@ -2,8 +2,8 @@
 //!
 //! A cached script that declares one key is sent to that key's owner in a batch, like any command (`eval`). Every other
 //! script, and any script that its owner has declined, runs in the router (`runner`, `driver`, `calls`, `walk` and `slots`). Loaded
-//! scripts are stored in the cluster (`store`). `builtin` and `imitations` keep the clients of an earlier release
-//! working.
+//! scripts are stored in the cluster (`store`). `builtin` has the scripts that some clients call without loading
+//! them, and `imitations` those that need lists, for namespaces that cannot store any.
 
 mod builtin;
 mod calls;
@@ -44,7 +44,6 @@ pub(crate) struct Scripts {
     /// The Lua interpreters, keyed by the selected database, and the compiled scripts, keyed by [`tenant`].
     pool: Pool,
     slots: slots::Slots,
-    copies: store::Copies,
 }
 
 /// Returns the namespace that owns the caller's scripts. As in Redis, all databases of a client share the same scripts.

@@ -3,21 +3,15 @@
 //!
 //! Only a caller with the `write` scope may evict scripts from that hash. A read-only caller adds to it while it is
 //! less than half full, and after that to a second hash, which only read-only callers write to.
-//!
-//! Routers of release `1f45d4b` store each script under a key of its own, for all tenants. Those keys are still read,
-//! and short scripts are copied there, so that a script works whichever release has loaded it.
-
-use std::collections::HashSet;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use ringhold_commands::{Error, Value};
+use ringhold_commands::Error;
 use ringhold_model::{
     config::Backend,
     key::OWN_NAMESPACE,
     members::Member,
     value::Kind,
-    wire::{Action, Condition, Edit, Found, NewRecord, Pick, Ttl},
+    wire::{Action, Condition, Edit, Found, Pick, Ttl},
 };
 use ringhold_router_core::cache::{One, Outcome, Reads};
 use ringhold_script::{Script, Sha1};
@@ -34,28 +28,12 @@ const TTL: Ttl = Ttl::Millis(30 * 24 * 60 * 60 * 1_000);
 /// The maximum number of scripts that one load evicts.
 const EVICTIONS_MAX: usize = 1_024;
 
-/// The maximum number of scripts that one process copies for older routers.
-const COPIES_MAX: usize = 1_024;
-/// The size of the largest script that older routers recognise, in bytes.
-const COPY_BYTES_MAX: usize = 4 * 1024;
-/// The prefix of a script that is copied to the key where older routers look for it. They skip the prefix as a Lua
-/// comment. This release ignores such copies, and finds the script in its tenant's hash instead.
-const COPY_MARK: &[u8] = b"-- copy\n";
-
-/// The scripts that this process has copied for older routers.
-#[derive(Debug, Default)]
-pub(super) struct Copies(Mutex<HashSet<Sha1>>);
-
 fn hash_key(cx: &Context<'_>) -> String {
     format!("scripts:{}", home(cx))
 }
 
 fn readers_hash_key(cx: &Context<'_>) -> String {
     format!("readers-scripts:{}", home(cx))
-}
-
-fn old_key(sha1: Sha1) -> String {
-    format!("script:{sha1}")
 }
 
 /// Returns the text of a loaded script.
@@ -68,11 +46,7 @@ pub(super) async fn fetch(cx: &Context<'_>, sha1: Sha1) -> Result<Option<Bytes>,
             return Ok(Some(text));
         }
     }
-    let stored = read(cx, &old_key(sha1), Action::Get).await?;
-    let text = stored.map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes()));
-    // Ignore the copies that were made for older routers, whose prefix changes their SHA-1. All tenants share these
-    // keys, so one tenant could otherwise find another's scripts.
-    Ok(text.filter(|text| Sha1::of(text) == sha1))
+    Ok(None)
 }
 
 /// Stores a script. `is_writer` is whether the caller has the `write` scope.
@@ -82,7 +56,7 @@ pub(super) async fn save(cx: &Context<'_>, script: &Script, is_writer: bool) -> 
     } else if !add_if_half_empty(cx, &hash_key(cx), script).await? {
         add_and_evict(cx, &readers_hash_key(cx), script).await?;
     }
-    copy_for_older_routers(cx, script).await
+    Ok(())
 }
 
 /// Adds a script to a hash if that is less than half full. Returns `false` if the hash is fuller, or if another client
@@ -126,19 +100,6 @@ async fn add_and_evict(cx: &Context<'_>, key: &str, script: &Script) -> Result<(
 pub(super) async fn clear(cx: &Context<'_>) -> Result<(), Error> {
     for key in [hash_key(cx), readers_hash_key(cx)] {
         write(cx, &key, Action::Delete { n: 0, when: Vec::new() }).await?;
-    }
-    Ok(())
-}
-
-async fn copy_for_older_routers(cx: &Context<'_>, script: &Script) -> Result<(), Error> {
-    let copies = &cx.front.common.scripts.copies.0;
-    let is_wanted = |copies: &HashSet<Sha1>| copies.len() < COPIES_MAX && !copies.contains(&script.sha1());
-    if script.text().len() <= COPY_BYTES_MAX && std::str::from_utf8(script.text()).is_ok() && is_wanted(&copies.lock())
-    {
-        let text = [COPY_MARK, script.text()].concat();
-        let record = NewRecord { ttl: TTL, when: vec![Condition::Absent], ..NewRecord::new(&text, Kind::Text) };
-        write(cx, &old_key(script.sha1()), Action::Set { n: 0, record }).await?;
-        copies.lock().insert(script.sha1());
     }
     Ok(())
 }
