@@ -35,7 +35,7 @@ import {
  * @property {number} weight
  * @property {number} primary_ranges
  * @property {number} copy_ranges
- * @property {{items: number, memory_usage: number, ops_per_second: number} | null} [usage] Older routers leave it out.
+ * @property {{items: number, memory_usage: number, ops_per_second: number} | null} usage
  * @property {{rpc: string}} addresses
  */
 
@@ -58,9 +58,7 @@ export async function clusterScreen(main, _, signal) {
   };
   const draw = () => {
     if (signal.aborted || !cluster) return;
-    const ring = cluster.placement
-      ? ringPicture(cluster, focus)
-      : emptyState('The ring is not available', 'This router runs an older release.');
+    const ring = ringPicture(cluster, focus);
     show(
       main,
       clusterFigures(cluster),
@@ -254,13 +252,11 @@ function nodeDetails({ nodes, settings, maintenance }) {
   const columns = ['Node', 'Address', 'Zone', 'Raft role', 'Release', numeric('Weight'), numeric('Uptime')];
   const tools = isOperator() && [
     button('Change replicas', () => attempt(() => changeReplicas(settings.replication_factor))),
-    // Older routers have no maintenance mode.
-    maintenance &&
-      button(maintenance.enabled ? 'End maintenance' : 'Start maintenance', () =>
-        attempt(() => setMaintenance(!maintenance.enabled)),
-      ),
+    button(maintenance.enabled ? 'End maintenance' : 'Start maintenance', () =>
+      attempt(() => setMaintenance(!maintenance.enabled)),
+    ),
   ];
-  const about = maintenance?.enabled && [
+  const about = maintenance.enabled && [
     badge('maintenance', 'warning'),
     ` It ends by itself in ${duration(maintenance.seconds_left)}.`,
   ];

@@ -166,10 +166,6 @@ async function load(place, parameters, signal) {
       // A page of a prefix costs little however many keys match, so it is shown before they are counted.
       const isCountedLater = Boolean(search.text) && searchKind(search) === 'prefix' && !search.cursor;
       const page = await call('GET', 'cache/keys', { query: { ...query, include_total: !isCountedLater }, signal });
-      // A router of the last release steps over what it does not know.
-      if (search.by === 'tag' && page.keys.some((/** @type {Row} */ row) => !row.tags)) {
-        throw new Error('This router cannot search by tag. If an upgrade is under way, try again in a moment');
-      }
       list.page = page;
       list.search = identity;
     } catch (fault) {

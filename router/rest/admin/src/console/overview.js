@@ -173,7 +173,7 @@ function currentFigures({ stats, health, hour }) {
   const { total_items: items, total_memory_usage: size, compression_ratio: ratio } = statistics;
   const compressed = ratio ? `, values compressed ${ratio.toFixed(1)}\u00a0times` : '';
   const p99 = Math.max(-1, ...hour.slice(-HEADLINE_MINUTES).map((minute) => minute.latency_us?.p99 ?? -1));
-  // Nodes of earlier releases report only the hit rate since their start.
+  // The recent reads are missing if no node has reported them in time.
   const hitRate = recent ? recent.hit_rate : counters.hits + counters.misses ? statistics.hit_rate : null;
   return headline([
     {

@@ -72,8 +72,7 @@ export async function spacesScreen(main, _, signal) {
 }
 
 /**
- * Compares the namespaces, the busiest first. One has no `activity` if the caller may read only some of its keys, or if the
- * router is of an earlier release.
+ * Compares the namespaces, the busiest first. One has no `activity` if the caller may read only some of its keys.
  * @param {any[]} all
  */
 function comparison(all) {
