@@ -1,6 +1,6 @@
 //! Writes and parses RFC 3339 timestamps in UTC with milliseconds, such as `2026-01-02T03:04:05.678Z`.
 
-use std::cell::Cell;
+use std::{cell::Cell, time::Duration};
 
 use time::{OffsetDateTime, PrimitiveDateTime, format_description::well_known::Rfc3339};
 
@@ -44,7 +44,8 @@ pub fn write_timestamp(out: &mut Vec<u8>, ms: u64) {
 /// Caches the date that is `days` days after 1970-01-01.
 #[cold]
 fn turn_to(days: u64) {
-    let (year, month, day) = civil(days as u32);
+    let time = OffsetDateTime::UNIX_EPOCH + Duration::from_millis(days * DAY_MS);
+    let (year, month, day) = (time.year() as u32, time.month() as u32, u32::from(time.day()));
     let pair = |value: u32| (digits_of_pairs(value.into(), 0x0f) as u16 | 0x3030).to_le_bytes();
     let ([a, b], [c, d], [e, f], [g, h]) = (pair(year / 100), pair(year % 100), pair(month), pair(day));
     LAST.set((days * DAY_MS, [a, b, c, d, b'-', e, f, b'-', g, h, b'T']));
@@ -57,20 +58,6 @@ pub fn parse_timestamp(text: &str) -> Option<u64> {
         .or_else(|_| PrimitiveDateTime::parse(&format!("{text}Z"), &Rfc3339).map(PrimitiveDateTime::assume_utc))
         .ok()?;
     u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok().filter(|ms| *ms <= TIMESTAMP_MS_MAX)
-}
-
-/// Converts days since 1970-01-01 into year, month and day (Howard Hinnant, "chrono-Compatible Low-Level Date
-/// Algorithms").
-fn civil(days: u32) -> (u32, u32, u32) {
-    let shifted = days + 719_468;
-    let era = shifted / 146_097;
-    let of_era = shifted % 146_097;
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 { shifted_month + 3 } else { shifted_month - 9 };
-    (year_of_era + era * 400 + u32::from(month <= 2), month, day)
 }
 
 #[cfg(test)]
