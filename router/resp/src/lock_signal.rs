@@ -15,7 +15,7 @@ use ringhold_router_core::{
     cache::{Cache, Call, Caller, One, Outcome, Reads},
     usage,
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Backoff, Deadline};
 
 use crate::context::cache_key;
 
@@ -47,15 +47,15 @@ pub(crate) fn only_polls_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bo
 
 /// Polls the lock until its key no longer exists.
 pub(crate) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
-    let (probe, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
+    let probe = One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) };
+    let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
     loop {
         let _step = usage::scope();
         let call = Call { caller, namespace, reads: Reads::Strict, deadline: Deadline::after(timeout) };
         if matches!(cache.one(call, &probe, |outcome| matches!(outcome, Outcome::Miss)).await, Ok(true)) {
             return;
         }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        tokio::time::sleep(backoff.pause()).await;
     }
 }
 

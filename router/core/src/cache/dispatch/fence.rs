@@ -16,7 +16,7 @@ use ringhold_model::{
     fail_point::FailPoint,
     wire::{Fault, FenceRequest, HOLD_MS, Method, decode, encode_onto},
 };
-use ringhold_rpc::{CallError, Deadline, PendingCall};
+use ringhold_rpc::{Backoff, CallError, Deadline, PendingCall};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::dispatcher::Dispatcher;
@@ -29,7 +29,7 @@ const HOLDS_WAIT_MAX: Duration = Duration::from_millis(HOLD_MS + 200);
 pub(super) const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 /// A fence counts as raised for this long after a confirmed request was sent. The margin covers clock drift.
 const CONFIRMED_FOR: Duration = Duration::from_millis(HOLD_MS - 100);
-/// The pause between requests while covered items are held.
+/// The first pause between requests while covered items are held.
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// The pause between the requests that keep a fence up during a long removal.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(500);
@@ -150,7 +150,7 @@ impl<'a> Fence<'a> {
     /// Waits until every primary has the fence, and no transaction holds an item that the fence covers.
     fn raise(&self, deadline: Deadline) -> BoxFuture<'_, Continuity> {
         Box::pin(async move {
-            let mut pause = POLL_PAUSE;
+            let mut backoff = Backoff::new(POLL_PAUSE, RENEWAL_PAUSE / 10);
             loop {
                 let must_wait = |response: &Result<bool, CallError>| {
                     matches!(response, Ok(false) | Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)))
@@ -167,8 +167,7 @@ impl<'a> Fence<'a> {
                     }
                     return continuity;
                 }
-                sleep(pause.min(deadline.remaining())).await;
-                pause = (pause * 2).min(RENEWAL_PAUSE / 10);
+                sleep(backoff.pause().min(deadline.remaining())).await;
             }
         })
     }
