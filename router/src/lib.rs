@@ -24,7 +24,6 @@ pub mod any_bytes {
 pub use jwks::{InvalidJwksSource, JwksSource};
 pub use ringhold_model::limits::Limits;
 pub use ringhold_resp::has_command as has_redis_command;
-pub use ringhold_rest::{json, rest};
 pub use ringhold_router_core::{
     ClientTimeouts, Options,
     cache::{Authentication, ClaimRules, Estimator, Secret},

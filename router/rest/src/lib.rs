@@ -9,13 +9,11 @@
 //! | `ringhold-rest-core` | the endpoints for items, and the parsers, errors and state that all endpoints share |
 //!
 //! Reading order: `server` (HTTP/1.1 connections) → `routing` (admission, routing and tracing). `server` imports
-//! `routing`, and never the reverse. `json`, `rest` and `any_bytes` only export parts of the three crates.
+//! `routing`, and never the reverse. `any_bytes` exposes the request parsers to fuzz tests.
 
 #[doc(hidden)]
 pub mod any_bytes;
-pub mod rest;
 mod routing;
 mod server;
 
-pub use ringhold_rest_core::json;
 pub use routing::{Api, Common, table::labels as route_labels};

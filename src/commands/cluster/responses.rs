@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 
-pub(in crate::commands) use ringhold_router::rest::render::{
+pub(in crate::commands) use ringhold_rest_admin::endpoints::cluster::response::{
     ClusterNode as Node, ClusterRanges as Ranges, ClusterResponse as Status, ClusterTransfers as Transfers, Plan,
     PlanResponse as Planned, SafeToStopResponse as Safety,
 };

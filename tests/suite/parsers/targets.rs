@@ -12,15 +12,20 @@ use ringhold_model::{
     wire,
 };
 use ringhold_node::backend::row::{Envelope, Stamp};
-use ringhold_router::{
-    any_bytes,
-    json::{self, Format, JsonKind, Piece, Splitter},
-    rest::{
-        self, ApiError, Limits, atomic, batch,
-        cursor::{Cursor, Walk},
-        item, namespace, query, set,
+use ringhold_rest_core::{
+    endpoints::{
+        atomic::request as atomic,
+        batch::request as batch,
+        get::query,
+        import::request as item,
+        keys::cursor::{Cursor, Walk},
+        set::request as set,
     },
+    error::ApiError,
+    json::{self, Format, JsonKind, Piece, Splitter},
+    parse::{Limits, namespace, path_key},
 };
+use ringhold_router::any_bytes;
 use serde::{Serialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 
@@ -98,13 +103,13 @@ fn queries(input: &[u8]) {
         0 => drop(answered(query::read(Some(text)))),
         1..=7 => any_bytes::refusals(Some(text), b"{}").for_each(refused),
         8 => {
-            if let Some(key) = answered(rest::path_key(text, &LIMITS)) {
+            if let Some(key) = answered(path_key(text, &LIMITS)) {
                 assert!(!key.is_empty() && key.len() <= LIMITS.key_bytes && key_text(&key_bytes(&key)) == key);
             }
         }
         9 => drop(answered(namespace::from_path(text))),
         10 => drop(answered(namespace::from_header([text.as_bytes()].into_iter()))),
-        _ => drop(json::parse_stamp(text)),
+        _ => drop(json::parse_timestamp(text)),
     }
 }
 

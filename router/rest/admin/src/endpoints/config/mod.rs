@@ -9,7 +9,7 @@ use std::{borrow::Cow, sync::Arc};
 use http::{HeaderMap, Method};
 use ringhold_model::{
     NamespaceId,
-    cluster::{ClusterState, Command, Field as Setting, Owner, Purpose, Section, backend_edits},
+    cluster::{Command, Field as Setting, Owner, Purpose, backend_edits},
     config::{
         Backend, CLEANUP_INTERVAL_MAX_SECONDS, CacheConfig, CompressionMethod, ConfigPatch, DEFAULT_TTL_MAX_SECONDS,
         LfuAging, ReadFrom, Strategy, WriteBehindAck,
@@ -35,7 +35,7 @@ use utoipa::{PartialSchema, ToSchema};
 pub(super) use self::remarks::kept_values;
 use self::{
     echo::without_echo,
-    response::{ConfigBody, ConfigChangeResponse, ConfigResponse, Source, Sources, lfu_aging},
+    response::{ConfigBody, ConfigChangeResponse, ConfigResponse, lfu_aging},
 };
 use super::conditions::{Resource, is_in_config};
 
@@ -46,8 +46,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
     let (path, tag) = ("/api/cache/config", "configuration");
     let ttl_max = limits.ttl_seconds.min(DEFAULT_TTL_MAX_SECONDS);
     let config = CacheConfig::default();
-    let changed =
-        || Tagged(Covered(response::config_changed(&CacheConfig::default(), Backend::Memory, 18), COVERAGE), 18);
+    let changed = || Tagged(Covered(ConfigResponse::example(18).changed(), COVERAGE), 18);
     let (holds_everywhere, errors) =
         ("Every serving node has applied the new configuration.", &[400, 408, 4093, 412, 413, 415, 422, 500, 503, 504]);
     [
@@ -57,7 +56,7 @@ pub(super) fn definitions(limits: &Limits) -> [Endpoint; 3] {
             .backend_param()
             .responds(
                 "The configuration that is in force.",
-                Tagged(Success(response::config(&config, Backend::Memory, 17)), 17),
+                Tagged(Success(ConfigResponse::example(17)), 17),
                 &[422, 500, 503, 504],
             ),
         EndpointBuilder::new(Method::POST, path, ADMIN, post)
@@ -235,21 +234,9 @@ async fn read(
     // Another router may have changed the configuration a moment ago.
     api.catch_up(CallKind::Read, input.deadline).await?;
     let namespace = api.namespace(&input.head.headers, input.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    let (view, backend) = (api.shared.view.load_full(), api.backend_now(input.query.backend));
-    let (config, version) = view.state.config_of(namespace, backend);
-    let mut response = response::config(&config, view.default_backend(), version);
-    response.compression_method = view.state.compression_method(namespace).as_str();
-    response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
-    (response.read_from, response.sources) =
-        (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
+    let response = ConfigResponse::of(&api.shared.view.load().state, namespace, api.backend_now(input.query.backend));
+    let version = response.version;
     Ok(Tagged(Success(response), version))
-}
-
-/// Returns where each field of a configuration gets its value from.
-fn sources(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> Sources {
-    let unset = if state.usual_space().0 == namespace { Source::BuiltIn } else { Source::Inherited };
-    let source = |field| if state.sets(namespace, backend, field) { Source::Own } else { unset };
-    Section::Cache.fields().map(|field| (field.name(), source(field))).collect()
 }
 
 async fn post(api: Arc<ApiState>, input: Input<Whole>) -> Changed {
@@ -341,14 +328,10 @@ async fn change<B, Q>(
     let command = Resource::Config(namespace, backend).if_match(&input.head.headers, &before.state, command)?;
     let (_, coverage) = api.to_api_error(api.cache.change(command, deadline).await, CallKind::Write)?;
     let view = api.shared.view.load();
-    let (config, version) = view.state.config_of(namespace, backend);
-    let mut response = response::config_changed(&config, view.default_backend(), version);
+    let config = ConfigResponse::of(&view.state, namespace, backend);
+    let (version, mut response) = (config.version, config.changed());
     let kept = values.iter().filter_map(|(field, _)| kept_values(&view.state, namespace, *field).filter(|_| !is_named));
     response.message.extend(kept.map(|remark| format!(". {remark}")));
-    response.compression_method = view.state.compression_method(namespace).as_str();
-    response.write_behind_ack = view.state.write_behind_ack(namespace).as_str();
-    (response.read_from, response.sources) =
-        (view.state.read_from(namespace).as_str(), sources(&view.state, namespace, backend));
     Ok(Tagged(Covered(response, coverage_counts(&coverage)), version))
 }
 

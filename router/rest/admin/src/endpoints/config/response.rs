@@ -1,25 +1,27 @@
 //! The responses of the configuration endpoints.
-#![expect(missing_docs, reason = "a comment would be published in the OpenAPI document")]
 
 use std::collections::BTreeMap;
 
-use ringhold_model::config::{Backend, CacheConfig, CompressionMethod, LfuAging, ReadFrom, WriteBehindAck};
+use ringhold_model::{
+    NamespaceId,
+    cluster::{ClusterState, Section},
+    config::{Backend, CacheConfig, CompressionMethod, LfuAging, ReadFrom, WriteBehindAck},
+};
+use ringhold_rest_core::openapi::schema;
 use serde::Serialize;
 use utoipa::{
-    ToSchema,
+    PartialSchema, ToSchema,
     openapi::{
-        Ref,
-        schema::{ObjectBuilder, Type},
+        Ref, RefOr,
+        schema::{ObjectBuilder, Schema, Type},
     },
 };
-
-pub(super) type Sources = BTreeMap<&'static str, Source>;
 
 /// The origin of a value: set for this namespace, inherited from the namespace `default`, or the built-in default.
 #[derive(Clone, Copy, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = ValueSource)]
-pub(super) enum Source {
+enum Source {
     Own,
     Inherited,
     BuiltIn,
@@ -50,70 +52,82 @@ pub(crate) struct ConfigBody {
 }
 
 #[derive(Serialize, ToSchema)]
-pub struct ConfigResponse {
+pub(super) struct ConfigResponse {
     config: ConfigBody,
     #[schema(schema_with = backend)]
     default_backend: &'static str,
     #[schema(schema_with = read_from)]
-    pub(super) read_from: &'static str,
+    read_from: &'static str,
     #[schema(required = false, schema_with = write_behind_ack)]
-    pub(super) write_behind_ack: &'static str,
+    write_behind_ack: &'static str,
     #[schema(required = false, schema_with = compression_method)]
-    pub(super) compression_method: &'static str,
+    compression_method: &'static str,
     /// Where each field of `config` gets its value from.  
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
-    pub(super) sources: Sources,
+    sources: BTreeMap<&'static str, Source>,
     /// The version of the configuration, which changes whenever the configuration does.
-    version: u64,
+    pub(super) version: u64,
 }
 
-#[derive(Serialize, ToSchema)]
-pub struct ConfigChangeResponse {
-    /// A human-readable message; its wording may change.
+/// A [`ConfigResponse`] that begins with a message.
+#[derive(Serialize)]
+pub(super) struct ConfigChangeResponse {
     pub(super) message: String,
-    config: ConfigBody,
-    #[schema(schema_with = backend)]
-    default_backend: &'static str,
-    #[schema(schema_with = read_from)]
-    pub(super) read_from: &'static str,
-    #[schema(required = false, schema_with = write_behind_ack)]
-    pub(super) write_behind_ack: &'static str,
-    #[schema(required = false, schema_with = compression_method)]
-    pub(super) compression_method: &'static str,
-    /// Where each field of `config` gets its value from.  
-    #[schema(required = false, value_type = BTreeMap<String, Source>)]
-    pub(super) sources: Sources,
-    /// The version of the configuration, which changes whenever the configuration does.
-    version: u64,
+    #[serde(flatten)]
+    config: ConfigResponse,
 }
 
-/// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
-pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
-    let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
-    ConfigResponse {
-        config: config.into(),
-        default_backend,
-        read_from,
-        write_behind_ack: WriteBehindAck::Disk.as_str(),
-        compression_method: CompressionMethod::Lz4.as_str(),
-        sources: Sources::new(),
-        version,
+impl ConfigResponse {
+    /// Describes the configuration of one backend in a namespace. Its version is 0 if it was never changed.
+    pub(super) fn of(state: &ClusterState, namespace: NamespaceId, backend: Backend) -> Self {
+        let (config, version) = state.config_of(namespace, backend);
+        let unset = if state.usual_space().0 == namespace { Source::BuiltIn } else { Source::Inherited };
+        let source = |field| if state.sets(namespace, backend, field) { Source::Own } else { unset };
+        Self {
+            config: (&config).into(),
+            default_backend: state.default_backend.unwrap_or(Backend::Memory).as_str(),
+            read_from: state.read_from(namespace).as_str(),
+            write_behind_ack: state.write_behind_ack(namespace).as_str(),
+            compression_method: state.compression_method(namespace).as_str(),
+            sources: Section::Cache.fields().map(|field| (field.name(), source(field))).collect(),
+            version,
+        }
+    }
+
+    /// Returns the example in the OpenAPI document.
+    pub(super) fn example(version: u64) -> Self {
+        Self {
+            config: (&CacheConfig::default()).into(),
+            default_backend: Backend::Memory.as_str(),
+            read_from: ReadFrom::Primary.as_str(),
+            write_behind_ack: WriteBehindAck::Disk.as_str(),
+            compression_method: CompressionMethod::Lz4.as_str(),
+            sources: BTreeMap::new(),
+            version,
+        }
+    }
+
+    /// Turns this into the response to a change that every serving node has applied.
+    pub(super) fn changed(self) -> ConfigChangeResponse {
+        ConfigChangeResponse { message: "The configuration is in force on every serving node".to_owned(), config: self }
     }
 }
 
-/// Builds the response to a configuration change that every serving node has applied.
-pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
-    let message = "The configuration is in force on every serving node".to_owned();
-    let (default_backend, read_from) = (default_backend.as_str(), ReadFrom::Primary.as_str());
-    ConfigChangeResponse {
-        message,
-        config: config.into(),
-        default_backend,
-        read_from,
-        write_behind_ack: WriteBehindAck::Disk.as_str(),
-        compression_method: CompressionMethod::Lz4.as_str(),
-        sources: Sources::new(),
-        version,
+// A derived schema would be an `allOf`, which generated clients do not turn into one plain type.
+impl PartialSchema for ConfigChangeResponse {
+    fn schema() -> RefOr<Schema> {
+        let RefOr::T(Schema::Object(config)) = ConfigResponse::schema() else { unreachable!("a struct is an object") };
+        let message = schema::text("A human-readable message; its wording may change.");
+        let mut object = ObjectBuilder::new().property("message", message).required("message").build();
+        object.properties.extend(config.properties);
+        object.required.extend(config.required);
+        object.into()
+    }
+}
+
+impl ToSchema for ConfigChangeResponse {
+    fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+        ConfigResponse::schemas(schemas);
     }
 }
 
