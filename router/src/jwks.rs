@@ -47,7 +47,6 @@ enum Place {
 /// The error for a URL that is malformed, or that lacks HTTPS outside loopback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the keys must be at an https URL, at an http URL on loopback, or in a file")]
-#[non_exhaustive]
 pub struct InvalidJwksSource;
 
 impl JwksSource {

@@ -9,12 +9,10 @@
 
 mod jwks;
 mod service;
-#[doc(hidden)]
 pub mod simulated;
 mod trust;
 
 /// The parsers of both front ends, exposed for fuzz tests.
-#[doc(hidden)]
 pub mod any_bytes {
     pub use ringhold_resp::any_bytes::commands;
     pub use ringhold_rest::any_bytes::refusals;
@@ -28,10 +26,7 @@ pub use ringhold_router_core::{
     ClientTimeouts, Options,
     cache::{Authentication, ClaimRules, Estimator, Secret},
     connections::{InvalidProxy, TlsFault, TlsFiles, TrustedProxy},
+    usage::SlowLogSettings,
 };
 pub use service::{BuildError, Router};
 pub use trust::{IdentityProvider, Trust, TrustError};
-
-/// Another name for [`ClientTimeouts`].
-pub type Patience = ClientTimeouts;
-pub use ringhold_router_core::usage::SlowLogSettings;

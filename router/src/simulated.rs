@@ -84,12 +84,7 @@ impl std::fmt::Debug for ConnectorCell {
 }
 
 impl Client {
-    /// Creates a worker that has no view yet. `router` must be unique in the simulation.
-    pub fn new(router: RouterId, connector: Arc<dyn Connector>) -> Self {
-        Self::in_zone(router, connector, "")
-    }
-
-    /// Like [`Self::new`], for a router in this zone.
+    /// Creates a worker in this zone that has no view yet. `router` must be unique in the simulation.
     pub fn in_zone(router: RouterId, connector: Arc<dyn Connector>, zone: &str) -> Self {
         let view = ViewCell::in_zone(zone);
         let callers = Callers::new(CallersOptions::default(), Arc::clone(&connector));
@@ -201,7 +196,7 @@ impl Client {
         loop {
             let filter = self.all(namespace);
             let request = PageRequest { filter, from_hash, records_max: page, content: ScanContent::Info };
-            match self.cache.whole_page(request, deadline).await {
+            match self.cache.whole_page(request, None, deadline).await {
                 Ok(found) if found.coverage.is_complete() => {
                     keys.extend(found.entries.iter().map(|entry| (entry.key().to_owned(), entry.item.version)));
                     match found.next_hash {

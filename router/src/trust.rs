@@ -14,7 +14,6 @@ use crate::jwks::{Fetcher, JwksSource};
 /// The proxies and the issuers of tokens that a router trusts, beyond those of its `Authentication`. By default there are
 /// none. The issuers matter only if authentication is on.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Trust {
     /// The proxies whose `X-Forwarded-For` header gives the address of a REST client.
     pub proxies: Vec<TrustedProxy>,
@@ -26,7 +25,6 @@ pub struct Trust {
 
 /// The settings for the tokens of an identity provider.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct IdentityProvider {
     /// The place of the provider's public keys.
     pub jwks: JwksSource,
@@ -50,7 +48,6 @@ impl IdentityProvider {
 
 /// An error in what a router is told to trust.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum TrustError {
     /// An identity provider is given without an audience.
     #[error("CACHE_JWT_JWKS needs CACHE_JWT_AUDIENCE, because a provider also issues tokens for other services")]

@@ -60,8 +60,8 @@ pub(super) fn authentication(reader: &mut Reader<'_>, warnings: &mut Vec<String>
 
 /// Reads the proxies and the further issuers of tokens that the router trusts.
 pub(super) fn trust(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Trust {
-    let mut trust = Trust::default();
-    trust.proxies = reader.parsed("RINGHOLD_TRUSTED_PROXIES", |text| parse::list(text, |proxy| proxy.parse().ok()));
+    let proxies = reader.parsed("RINGHOLD_TRUSTED_PROXIES", |text| parse::list(text, |proxy| proxy.parse().ok()));
+    let mut trust = Trust { proxies, ..Trust::default() };
     trust.previous_jwt_secret = secret(reader, ("CACHE_JWT_PREVIOUS_SECRET", JWT_BYTES_MIN), warnings);
     if trust.previous_jwt_secret.is_some() && reader.uses("CACHE_JWT_SECRET") && !reader.is_given("CACHE_JWT_SECRET") {
         reader.refuse("CACHE_JWT_PREVIOUS_SECRET", "CACHE_JWT_SECRET as well, the secret that replaces it");

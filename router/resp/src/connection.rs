@@ -52,7 +52,6 @@ impl Front for Redis {
 
 impl Redis {
     /// Calls [`connections::serve`] for this front end. The future is boxed, so that it is compiled only in this crate.
-    #[doc(hidden)]
     pub fn serve_listener(
         self: Arc<Self>,
         listener: TcpListener,

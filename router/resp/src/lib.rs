@@ -12,7 +12,6 @@
 //! Reading order: `front` with `clients` and `settable` → `connection` → `request` → `session` → `pipeline` → `batch` →
 //! `context` → `known` → `commands` → `blocking` with `lock_signal` → `subscriptions` → `pubsub` → `changes`.
 
-#[doc(hidden)]
 pub mod any_bytes;
 mod batch;
 mod blocking;
@@ -30,7 +29,6 @@ mod pubsub;
 mod request;
 mod session;
 mod settable;
-#[doc(hidden)]
 pub mod simulated;
 mod subscriptions;
 #[cfg(test)]

@@ -11,7 +11,6 @@
 //! Reading order: `server` (HTTP/1.1 connections) → `routing` (admission, routing and tracing). `server` imports
 //! `routing`, and never the reverse. `any_bytes` exposes the request parsers to fuzz tests.
 
-#[doc(hidden)]
 pub mod any_bytes;
 mod routing;
 mod server;

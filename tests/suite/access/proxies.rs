@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 const PATHS: [&str; 2] = ["/api/cache/get/k", "/api/whoami"];
 
 async fn behind(proxies: &[&str], router: fn(&mut ringhold_router::Options)) -> (Cluster, Connection) {
-    let mut trust = Trust::default();
-    trust.proxies = proxies.iter().map(|proxy| proxy.parse().expect("a proxy")).collect();
+    let proxies = proxies.iter().map(|proxy| proxy.parse().expect("a proxy")).collect();
+    let trust = Trust { proxies, ..Trust::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, router, trust, ..Options::default() }).await;
     let connection = Connection::open(cluster.router_address()).await.expect("the router listens");
     (cluster, connection)

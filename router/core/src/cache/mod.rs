@@ -46,11 +46,8 @@ pub use admission::{Admission, Authentication, ClaimRules, Provider};
 pub use bulk::{FailedRemoval, Removal, Removed};
 pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope, may_evict};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
-/// Another name for [`poll_state`].
-pub use cluster::poll_state as watch;
 pub use cluster::poll_state;
 #[cfg(any(test, feature = "mock-cluster"))]
-#[doc(hidden)]
 pub use dispatch::mock_cluster;
 pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
@@ -61,7 +58,7 @@ pub use operations::{
     WhenHeld, held,
 };
 pub use other_backends::OtherBackends;
-pub use pubsub::{Feed, Mailbox, MessageId};
+pub use pubsub::{Mailbox, MessageId};
 pub use rate_limit::Demand;
 pub use reports::{Findings, ReadSums};
 pub use request::{Cache, Call, Loading};

@@ -104,7 +104,6 @@ pub trait Operations: Sync {
     }
 
     /// Returns whether the namespace's quota has been charged for these operations already.
-    #[doc(hidden)]
     fn are_paid(&self) -> bool {
         false
     }
@@ -210,7 +209,6 @@ impl Operations for StringReads<'_> {
 }
 
 /// Marks the operations of a warm-up; see [`PointOptions::is_warm_up`].
-#[doc(hidden)]
 pub struct WarmUp<'a>(pub &'a dyn Operations);
 
 impl Operations for WarmUp<'_> {

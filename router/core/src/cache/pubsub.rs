@@ -35,24 +35,16 @@ pub struct Mailbox {
     node: NodeId,
 }
 
-/// Another name for [`Mailbox`].
-pub type Feed = Mailbox;
-
 /// Identifies a published message.
 pub type MessageId = (RouterId, u64);
 
 impl Cache {
-    /// Publishes a message to the subscribers of all routers. Returns the number of clients that receive it.
-    pub async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
-        Ok(self.publish_batch(vec![message], deadline).await?[0])
-    }
-
     /// Publishes messages in their order, with one call to each node. Returns the number of clients that receive each.
     ///
     /// # Errors
     /// There are more than [`PUBLISH_BATCH_MAX`] messages, or the nodes did not take them all in time. The first
     /// ones may have been delivered.
-    pub async fn publish_batch(&self, mut messages: Vec<Message<'_>>, deadline: Deadline) -> Result<Vec<u64>, Failure> {
+    pub async fn publish(&self, mut messages: Vec<Message<'_>>, deadline: Deadline) -> Result<Vec<u64>, Failure> {
         self.await_open(deadline).await?;
         if messages.len() > PUBLISH_BATCH_MAX {
             return Err(Failure::not_applied(Reason::Refused(Fault::Malformed)));
@@ -234,7 +226,7 @@ mod tests {
             });
         }
         let message = Message { namespace: "default".into(), channel: b"news"[..].into(), payload: b"hi"[..].into() };
-        mock.cache().publish(message, soon()).await
+        Ok(mock.cache().publish(vec![message], soon()).await?[0])
     }
 
     #[tokio::test(start_paused = true)]

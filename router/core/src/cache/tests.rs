@@ -4,8 +4,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use ringhold_model::{
     FeatureLevel, KeyId, NamespaceId,
-    cluster::Plan,
-    cluster::{AccessKey, ClusterState, KeySecret, Scopes},
+    cluster::{AccessKey, ClusterState, KeySecret, Plan, Scopes},
     wire::{Action, Condition, Conflict, Fault, Message, Method, PointResult, ProgressReply, PublishReply, encode},
 };
 
@@ -123,7 +122,7 @@ async fn a_throttled_publish_is_retried_without_asking_the_leader() {
         });
     }
     let message = Message { namespace: "default".into(), channel: b"news"[..].into(), payload: b"hello"[..].into() };
-    assert_eq!(mock.cache().publish(message, soon()).await.ok(), Some(NODES));
+    assert_eq!(mock.cache().publish(vec![message], soon()).await.ok(), Some(vec![NODES]));
     assert_eq!([1, 2].map(|node| mock.asked(node, Method::PubSub).len()), [6, 1]);
     assert!((1..=NODES).all(|node| mock.asked(node, Method::Leases).is_empty()));
 }

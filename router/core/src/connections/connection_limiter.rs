@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     activity::Activity,
-    open_files::{OVERFLOW_SLOTS_MAX, OpenFiles},
+    open_files::OpenFiles,
     table::{ConnectionTable, OpenConnection, Slot},
 };
 use crate::identity::{Tenant, network_of};
@@ -51,12 +51,7 @@ impl ConnectionLimiter {
         Self { slots, overflow: None, max, table: Arc::default() }
     }
 
-    /// Enables fair sharing among tenants if `has_tenants` is set, which requires authentication.
-    pub fn with_tenants(self, has_tenants: bool) -> Self {
-        Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS_MAX))), ..self }
-    }
-
-    /// Like [`Self::with_tenants`], with only as many overflow slots as `files` has room for.
+    /// Enables fair sharing among tenants, with as many overflow slots as `files` has room for.
     #[must_use]
     pub fn within(self, files: &OpenFiles) -> Self {
         Self { overflow: files.overflow_slots().map(|slots| Arc::new(Semaphore::new(slots))), ..self }
@@ -165,6 +160,15 @@ impl Drop for CountedConnection {
 mod tests {
     use super::*;
     use crate::connections::activity::LAST_CALL;
+    use crate::connections::open_files::OVERFLOW_SLOTS_MAX;
+
+    /// Returns a limiter for `total` connections, which tenants share.
+    fn with_tenants(total: usize) -> ConnectionLimiter {
+        ConnectionLimiter {
+            overflow: Some(Arc::new(Semaphore::new(OVERFLOW_SLOTS_MAX))),
+            ..ConnectionLimiter::new(total, 0)
+        }
+    }
 
     const ONE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
     const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
@@ -268,7 +272,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn slots_are_shared_equally_among_groups_and_among_the_credentials_of_a_group() {
-        let limiter = ConnectionLimiter::new(12, 0).with_tenants(true);
+        let limiter = with_tenants(12);
         let first = take_all(&limiter, 1, 1).await;
         assert_eq!(staying(&first), 12, "a single tenant has the whole limit");
         let other = take_all(&limiter, 2, 2).await;
@@ -279,7 +283,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_largest_tenant_does_not_displace_idle_connections_of_others() {
-        let limiter = ConnectionLimiter::new(4, 0).with_tenants(true);
+        let limiter = with_tenants(4);
         let pooled = accept(&limiter).await;
         pooled.activity.assign(Some(Tenant { group: 1, credential: 1 })).await;
         use_once(&pooled.activity);
@@ -289,7 +293,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_full_overflow_closes_its_oldest_connection_for_a_new_one() {
-        let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
+        let limiter = with_tenants(1);
         let mut tasks = tokio::task::JoinSet::new();
         for _ in 0..=OVERFLOW_SLOTS_MAX {
             let connection = accept(&limiter).await;
@@ -308,7 +312,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_connections_share_their_scans_of_the_table() {
-        let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
+        let limiter = with_tenants(1);
         let _seated = take_all(&limiter, 0, 0).await;
         let before = limiter.table.lock().scans;
         let wait = async |group| {

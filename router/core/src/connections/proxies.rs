@@ -41,7 +41,6 @@ enum Place {
 
 /// The error for a text that is no IP address, network or host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct InvalidProxy;
 
 impl FromStr for TrustedProxy {

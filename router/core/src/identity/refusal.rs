@@ -5,7 +5,6 @@
 /// A reason about a claim is given only once the signature has been verified. The others reveal nothing but the kinds of
 /// tokens that the router accepts, and the provider's key ids, which are public.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum CredentialRefusal {
     /// The token is signed with a private key, but the router has no identity provider.
     NoProvider,

@@ -140,7 +140,6 @@ impl Usage {
     }
 
     /// Returns the router's overload figures.
-    #[doc(hidden)]
     pub const fn overload(&self) -> &Report {
         &self.overload
     }

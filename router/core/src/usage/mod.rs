@@ -39,7 +39,6 @@ pub use clients::{ClientFilter, ClientProtocol, ClientReport, Clients, Connectio
 pub use invalidations::Invalidation;
 pub(crate) use invalidations::keep_recent;
 pub(crate) use memory_queue::{has_room, try_hold};
-#[doc(hidden)]
 pub use memory_queue::{hold_ahead, hold_in_turn, release};
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{Shedding, count_shed, hold_applied, shedding};

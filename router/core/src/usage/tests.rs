@@ -16,7 +16,7 @@ use crate::{identity::Caller, view::ViewCell};
 const MIB: usize = 1 << 20;
 
 fn usage() -> Arc<Usage> {
-    Usage::new(ViewCell::new(), 96 * MIB)
+    Usage::new(ViewCell::default(), 96 * MIB)
 }
 
 /// Returns a reservation of a new connection in the namespace with this id.

@@ -230,17 +230,12 @@ pub struct ViewCell {
 
 impl Default for ViewCell {
     fn default() -> Self {
-        Self::new()
+        Self::in_zone("")
     }
 }
 
 impl ViewCell {
-    /// Creates a cell with an empty view.
-    pub fn new() -> Self {
-        Self::in_zone("")
-    }
-
-    /// Like [`ViewCell::new`], for a router in this zone.
+    /// Creates a cell with an empty view, for a router in this zone.
     pub fn in_zone(zone: &str) -> Self {
         Self {
             zone: zone.into(),
@@ -283,7 +278,6 @@ impl ViewCell {
     }
 
     /// Returns the nodes that are down and that the cluster does not miss, because others have taken their place.
-    #[doc(hidden)]
     pub fn replaced_nodes(&self) -> BTreeSet<NodeId> {
         let view = self.load();
         let is_absent = |node: &NodeId| view.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(node));
@@ -292,7 +286,6 @@ impl ViewCell {
     }
 
     /// Returns the active nodes that have not been [replaced](Self::replaced_nodes).
-    #[doc(hidden)]
     pub fn expected_nodes(&self) -> Vec<NodeId> {
         let replaced = self.replaced_nodes();
         self.load().active_nodes().filter(|node| !replaced.contains(node)).collect()
@@ -385,7 +378,7 @@ mod tests {
 
     #[test]
     fn a_view_never_goes_back_nor_to_another_cluster() {
-        let cell = ViewCell::new();
+        let cell = ViewCell::default();
         assert!(cell.offer(state(1, 5)));
         assert!(!cell.offer(state(1, 4)));
         assert!(!cell.offer(state(2, 9)));

@@ -72,7 +72,7 @@ pub(crate) async fn publish(cx: &Context<'_>, messages: &[(&Bytes, &Bytes)]) -> 
         payload: (&payload[..]).into(),
     });
     let messages = messages.collect();
-    Ok(cx.front.cache.publish_batch(messages, cx.deadline).await?)
+    Ok(cx.front.cache.publish(messages, cx.deadline).await?)
 }
 
 /// Returns the namespace of the caller's channels. As in Redis, all databases share their channels, so it is that of

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ringhold_model::wire::{Message, Topic};
-use ringhold_router_core::cache::{Failure, Feed, MessageId};
+use ringhold_router_core::cache::{Failure, Mailbox, MessageId};
 use ringhold_rpc::{Backoff, Deadline};
 
 use super::recent::Recent;
@@ -57,7 +57,7 @@ impl Redis {
 
     /// Delivers messages until no subscribers are left. If the mailbox's node is about to stop, moves the mailbox to
     /// another node.
-    async fn follow(&self, mut mailbox: Feed) -> Result<(), Failure> {
+    async fn follow(&self, mut mailbox: Mailbox) -> Result<(), Failure> {
         let (mut recent, mut next) = (Recent::default(), 0);
         loop {
             self.hub.mark_all_changed();
@@ -90,7 +90,7 @@ impl Redis {
     /// stop.
     async fn poll_messages(
         &self,
-        mailbox: &Feed,
+        mailbox: &Mailbox,
         (next, recent): (&mut u64, &mut Recent),
         stops_for_move: bool,
     ) -> Result<(), Failure> {
@@ -107,7 +107,7 @@ impl Redis {
     }
 
     /// Delivers the messages that are in a mailbox now, without waiting for more.
-    async fn drain(&self, mailbox: &Feed, (next, recent): (&mut u64, &mut Recent)) -> Result<(), Failure> {
+    async fn drain(&self, mailbox: &Mailbox, (next, recent): (&mut u64, &mut Recent)) -> Result<(), Failure> {
         for _ in 0..DRAIN_CALLS_MAX {
             let before = *next;
             self.cache
@@ -128,7 +128,7 @@ impl Redis {
 
     /// Opens a mailbox with the same topics at a node that is not stopping. Returns once the publishes that were
     /// already in flight have finished.
-    async fn open_successor(&self) -> Option<Feed> {
+    async fn open_successor(&self) -> Option<Mailbox> {
         let mailbox = self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await.ok()?;
         self.send_topics(&mailbox, self.hub.all_topics()).await.ok()?;
         tokio::time::sleep(OVERLAP).await;
@@ -136,7 +136,7 @@ impl Redis {
     }
 
     /// Sends each subscription change to the mailbox. Returns only on failure.
-    async fn sync_subscriptions(&self, mailbox: &Feed) -> Result<(), Failure> {
+    async fn sync_subscriptions(&self, mailbox: &Mailbox) -> Result<(), Failure> {
         loop {
             self.hub.changed.notified().await;
             let (topics, change) = self.hub.changes();
@@ -145,7 +145,7 @@ impl Redis {
         }
     }
 
-    async fn send_topics(&self, mailbox: &Feed, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
+    async fn send_topics(&self, mailbox: &Mailbox, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
         let (mut part, mut bytes, count) = (Vec::new(), 0, topics.len());
         for (at, (topic, clients)) in topics.into_iter().enumerate() {
             bytes += size_of::<Topic>() + topic.name.len() + topic.pattern.as_ref().map_or(0, String::len);

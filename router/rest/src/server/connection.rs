@@ -25,7 +25,6 @@ impl Front for Api {
 
 impl Api {
     /// Calls [`connections::serve`] for this front end. The future is boxed, so that it is compiled only in this crate.
-    #[doc(hidden)]
     pub fn serve_listener(
         self: Arc<Self>,
         listener: TcpListener,

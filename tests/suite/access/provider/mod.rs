@@ -45,9 +45,7 @@ fn router(router: &mut ringhold_router::Options) {
 }
 
 fn trust(provider: IdentityProvider) -> Trust {
-    let mut trust = Trust::default();
-    trust.provider = Some(provider);
-    trust
+    Trust { provider: Some(provider), ..Trust::default() }
 }
 
 async fn trusting(provider: IdentityProvider) -> Cluster {

@@ -20,7 +20,6 @@ const SCOPE_CLAIMS: [&str; 3] = ["scope", "scopes", "scp"];
 ///
 /// A claim is given by its name, or by a path of names that are separated by dots. The names may contain dots themselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ClaimRules {
     /// The value that the claim `iss` must have.
     pub issuer: String,

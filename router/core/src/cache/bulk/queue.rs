@@ -58,7 +58,6 @@ impl Removal {
 
 /// A removal that has failed, and is safe to repeat.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct FailedRemoval {
     /// The cause.
     pub failure: Failure,

@@ -50,13 +50,8 @@ impl Cache {
         let (dispatcher, timeout, mut all) = (&self.dispatcher, deadline.remaining(), self.nothing_removed());
         for _ in 0..WALKS_MAX {
             let walk = async { dispatcher.remove(filter, tags, Deadline::after(timeout)).await };
-            let fenced = dispatcher.behind_checked_fence(
-                with_holds(filter),
-                filter.pattern,
-                tags,
-                Deadline::after(timeout),
-                walk,
-            );
+            let fenced =
+                dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), Deadline::after(timeout), walk);
             let (total, lapsed) = fenced.await;
             let total = total?;
             (all.count, all.coverage) = (all.count + total.count, total.coverage);
@@ -82,7 +77,7 @@ impl Cache {
         let stats = self.node_stats(Some(filter.namespace), stats_deadline);
         let removal = self.dispatcher.remove_all(filter, caller, afterwards, deadline);
         let removal = self.dispatcher.behind_fence(with_holds(filter), EVERYTHING, deadline, removal);
-        let (before, cleared) = join(stats, removal).await;
+        let (before, (cleared, _)) = join(stats, removal).await;
         let cleared = cleared?;
         let (count, is_done) = (cleared.total.count, cleared.is_done());
         let estimate = estimate(&cleared.total.coverage, &cleared.reached, &before, filter).filter(|_| is_done);
@@ -108,7 +103,7 @@ impl Cache {
         self.await_view(deadline).await?;
         self.dispatcher.catch_up(deadline).await?;
         let ids = namespaces.iter().filter_map(|name| self.dispatcher.view.load().namespace(name)).collect();
-        Ok(self.dispatcher.behind_fence(ids, EVERYTHING, deadline, clears).await)
+        Ok(self.dispatcher.behind_fence(ids, EVERYTHING, deadline, clears).await.0)
     }
 
     /// Clears a namespace on all backends, and then proposes `command`, which removes it. If a clear is incomplete, the

@@ -24,17 +24,9 @@ impl Cache {
         Ok(namespace.map(|namespace| Filter { namespace, backend, pattern }))
     }
 
-    /// Returns one page of a scan in hash order. The page lacks the records of nodes that do not respond.
-    pub async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        self.tagged_page(request, None, deadline).await
-    }
-
-    async fn tagged_page(
-        &self,
-        request: PageRequest<'_>,
-        tag: Option<&str>,
-        deadline: Deadline,
-    ) -> Result<Page, Failure> {
+    /// Returns one page of a scan in hash order, optionally of the records that carry a tag. The page lacks the records of
+    /// nodes that do not respond.
+    pub async fn page(&self, request: PageRequest<'_>, tag: Option<&str>, deadline: Deadline) -> Result<Page, Failure> {
         usage::pause().await;
         let mut memory = Reservation::default();
         let has_values = request.content.has_values();
@@ -48,25 +40,20 @@ impl Cache {
     /// A single page can be short, because nodes limit its size and how long they search.
     /// If few keys match, this function stops after half of the remaining time and
     /// returns a short page.
-    pub async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        self.whole_tagged_page(request, None, deadline).await
-    }
-
-    /// Like [`Cache::whole_page`], optionally for the records that carry a tag.  
-    pub async fn whole_tagged_page(
+    pub async fn whole_page(
         &self,
         request: PageRequest<'_>,
         tag: Option<&str>,
         deadline: Deadline,
     ) -> Result<Page, Failure> {
         let give_up_at = Deadline::after(deadline.remaining() / 2);
-        let mut whole = self.tagged_page(request, tag, deadline).await?;
+        let mut whole = self.page(request, tag, deadline).await?;
         while let Some(from_hash) = whole.next_hash
             && whole.entries.len() < request.records_max
             && !give_up_at.has_passed()
         {
             let records_max = request.records_max - whole.entries.len();
-            let more = self.tagged_page(PageRequest { from_hash, records_max, ..request }, tag, deadline).await;
+            let more = self.page(PageRequest { from_hash, records_max, ..request }, tag, deadline).await;
             // Return the records found so far. If the error persists, the request for the next page reports it.
             let Ok(more) = more else { break };
             // The next request has its whole timeout to wait for a failover.
@@ -82,7 +69,7 @@ impl Cache {
 
     /// Returns one page of a scan, and fails if any range did not contribute.
     pub async fn complete_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        let page = self.page(request, deadline).await?;
+        let page = self.page(request, None, deadline).await?;
         if page.coverage.is_complete() { Ok(page) } else { Err(Failure::not_applied(Reason::NoAnswer)) }
     }
 
@@ -106,7 +93,7 @@ impl Cache {
         let view = self.dispatcher.view.load_full();
         let nodes = self.node_stats(Some(filter.namespace), deadline).await;
         // Only primaries count items, so a node that is down matters only until its ranges have failed over.
-        let coverage = Self::contributors_by(&view, &nodes);
+        let coverage = Self::contributors(&view, &nodes);
         if coverage.ranges_done < coverage.ranges_total {
             return Err(Failure::not_applied(Reason::NoAnswer));
         }

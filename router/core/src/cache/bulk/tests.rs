@@ -129,10 +129,10 @@ async fn a_page_asks_only_for_the_next_ranges_and_passes_a_lost_node() {
     }
     let filter = Filter { namespace: SPACE.0, backend: SPACE.1, pattern: None };
     let request = PageRequest { filter, from_hash: 1 << 62, records_max: 10, content: ScanContent::Info };
-    let page = mock.cache().page(request, soon()).await.unwrap();
+    let page = mock.cache().page(request, None, soon()).await.unwrap();
     assert_eq!((page.next_hash, page.coverage.is_complete()), (Some((1 << 62) + 7), true));
     assert_eq!([1, 2, 3].map(|node| mock.asked(node, Method::Scan).len()), [0, 1, 0]);
     mock.kill(2);
-    let page = mock.cache().page(request, soon()).await.unwrap();
+    let page = mock.cache().page(request, None, soon()).await.unwrap();
     assert_eq!((page.next_hash, page.coverage.is_complete()), (Some((2 << 62) + 7), false));
 }

@@ -19,7 +19,7 @@ use ringhold_rpc::Deadline;
 use super::{
     coverage::Coverage,
     dispatcher::Dispatcher,
-    fan_out::{Filter, NodeResult},
+    fan_out::{FanOut, Filter, NodeResult},
     scan::Total,
 };
 use crate::cache::{Applied, Failure, Reason};
@@ -135,9 +135,13 @@ impl Dispatcher {
             let done = if reply.generation >= generation { reply.done } else { Vec::new() };
             Ok(NodeResult { value: (node, reply.removed), done, view: reply.view })
         };
-        let gathered = self.gather((Method::Purge, 0), filter, ask, read, deadline).await?;
         // Each response holds the node's total for this clear, so only the last response of each node is counted.
-        let removed: HashMap<NodeId, u64> = gathered.parts.into_iter().collect();
-        Ok(Total { count: removed.values().sum(), coverage: gathered.coverage })
+        let mut removed = HashMap::<NodeId, u64>::new();
+        let merge = |(node, total)| {
+            removed.insert(node, total);
+            0
+        };
+        let coverage = self.gather(FanOut::all(Method::Purge, filter), ask, read, merge, deadline).await?;
+        Ok(Total { count: removed.values().sum(), coverage })
     }
 }

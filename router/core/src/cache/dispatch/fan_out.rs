@@ -65,49 +65,30 @@ pub(crate) struct NodeResult<T> {
     pub view: u64,
 }
 
-/// The results of a fan-out, which may lack some ranges.
-pub(crate) struct Gathered<T> {
-    /// The result of each successful call.
-    pub parts: Vec<T>,
-    /// The nodes and ranges that contributed.
-    pub coverage: Coverage,
-}
-
 /// The method of a fan-out, and the records that it asks about.
-pub(super) struct FanOut<'f> {
+pub(crate) struct FanOut<'f> {
     pub method: Method,
     pub filter: Filter<'f>,
     /// Only the ranges that overlap these hashes are asked for.
     pub hashes: RangeInclusive<u64>,
 }
 
+impl<'f> FanOut<'f> {
+    /// Describes a fan-out to all ranges.
+    pub(crate) const fn all(method: Method, filter: Filter<'f>) -> Self {
+        Self { method, filter, hashes: 0..=u64::MAX }
+    }
+}
+
 impl Dispatcher {
-    /// Sends a request about the filter's records to the primary of every range. The ranges before the one that
-    /// contains `from_hash` are skipped.
+    /// Sends a request about the filter's records to the primary of every range that the fan-out covers.
     ///
     /// A range that has moved is retried at its new primary. So is the range of an unreachable node, if another replica
     /// can take it over. Otherwise the range is reported as missing.
+    ///
+    /// Each result is passed to `merge`. That returns the number of records that the call has removed, which is progress
+    /// even if no range is finished.
     pub(crate) async fn gather<'f, T, R: Serialize>(
-        &self,
-        (method, from_hash): (Method, u64),
-        filter: Filter<'f>,
-        ask: impl Fn(Selection<'f>) -> R,
-        read: impl Fn(NodeId, &Bytes) -> Result<NodeResult<T>, CallError>,
-        deadline: Deadline,
-    ) -> Result<Gathered<T>, Failure> {
-        let mut parts = Vec::new();
-        let keep = |part| {
-            parts.push(part);
-            0
-        };
-        let fan_out = FanOut { method, filter, hashes: from_hash..=u64::MAX };
-        let coverage = self.gather_into(fan_out, ask, read, keep, deadline).await?;
-        Ok(Gathered { parts, coverage })
-    }
-
-    /// Like [`Dispatcher::gather`], but passes each result to `merge`. That returns the number of records that the call
-    /// has removed, which is progress even if no range is finished.
-    pub(super) async fn gather_into<'f, T, R: Serialize>(
         &self,
         FanOut { method, filter, hashes }: FanOut<'f>,
         ask: impl Fn(Selection<'f>) -> R,

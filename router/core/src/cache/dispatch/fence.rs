@@ -92,22 +92,11 @@ fn primaries(view: &View) -> BTreeSet<Run> {
 
 impl Dispatcher {
     /// Runs `removal` while no transaction can read an item of these namespaces that matches the pattern or has one of the tags.
+    /// Also returns the primaries on which the fence may have lapsed.
     pub(crate) async fn behind_fence<T>(
         &self,
         namespaces: Vec<NamespaceId>,
         (pattern, tags): (Option<&str>, &[&str]),
-        deadline: Deadline,
-        removal: impl Future<Output = T>,
-    ) -> T {
-        self.behind_checked_fence(namespaces, pattern, tags, deadline, removal).await.0
-    }
-
-    /// Like [`Dispatcher::behind_fence`], and also returns the primaries on which the fence may have lapsed.
-    pub(crate) async fn behind_checked_fence<T>(
-        &self,
-        namespaces: Vec<NamespaceId>,
-        pattern: Option<&str>,
-        tags: &[&str],
         deadline: Deadline,
         removal: impl Future<Output = T>,
     ) -> (T, BTreeSet<NodeId>) {

@@ -82,18 +82,24 @@ fn address(node: u64) -> String {
 
 /// A mock node's response to one call.
 pub enum Answer {
+    /// The node responds at once.
     Now(Vec<u8>),
+    /// The node responds after a pause.
     After(Duration, Vec<u8>),
     /// Like `After`, but the node reports the call as delayed.
     Delayed(Duration, Vec<u8>),
+    /// The node fails the call.
     Fault(Fault),
+    /// The node never responds.
     Never,
 }
 
 /// A call that a mock node has received.
 #[derive(Clone, Debug)]
 pub struct Asked {
+    /// The method of the call.
     pub method: Method,
+    /// The encoded request.
     pub body: Bytes,
 }
 
@@ -142,8 +148,10 @@ impl Service for Actor {
 /// A cluster of mock nodes, and a dispatcher that is connected to them.
 pub struct MockCluster {
     pub(crate) network: MemoryNetwork,
+    /// The router's view.
     pub view: ViewCell,
     pub(crate) dispatcher: Arc<Dispatcher>,
+    /// The counters of the dispatcher.
     pub counters: Counters,
     actors: BTreeMap<u64, Arc<Actor>>,
     serving: Mutex<BTreeMap<u64, AbortOnDropHandle<()>>>,
@@ -273,10 +281,12 @@ pub fn soon() -> Deadline {
     Deadline::after(Duration::from_secs(5))
 }
 
+/// Returns a read of a key that is routed like `hash`.
 pub fn get(hash: u64) -> Op {
     Op { key: key_like(hash), action: Action::Get }
 }
 
+/// Returns a delete of a key that is routed like `hash`.
 pub fn delete(hash: u64) -> Op {
     Op { key: key_like(hash), action: Action::Delete { n: 0, when: Vec::new() } }
 }

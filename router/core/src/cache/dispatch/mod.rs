@@ -49,7 +49,6 @@ mod key_wait;
 mod latency;
 mod lease_holders;
 #[cfg(any(test, feature = "mock-cluster"))]
-#[doc(hidden)]
 pub mod mock_cluster;
 mod nodes;
 mod op_window;
@@ -77,7 +76,7 @@ pub(crate) use dispatcher::Dispatcher;
 pub(crate) use dispatcher::Scope;
 pub(crate) use everywhere::Leftover;
 pub use fan_out::Filter;
-pub(crate) use fan_out::NodeResult;
+pub(crate) use fan_out::{FanOut, NodeResult};
 pub(crate) use lease_holders::pause_for_election;
 pub(crate) use nodes::Nodes;
 pub use own_writes::OwnWrites;

@@ -171,7 +171,7 @@ impl Dispatcher {
             0
         };
         let fan_out = FanOut { method: Method::Scan, filter, hashes };
-        let coverage = self.gather_into(fan_out, ask, read_page, merge, deadline).await?;
+        let coverage = self.gather(fan_out, ask, read_page, merge, deadline).await?;
         entries.sort_unstable_by(|a, b| (a.hash, &a.key).cmp(&(b.hash, &b.key)));
         Ok(Page { entries, next_hash: next, coverage })
     }

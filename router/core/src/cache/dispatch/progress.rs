@@ -13,7 +13,6 @@ tokio::task_local! {
 
 /// The progress of a request's listings, counts and removals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Progress {
     /// The ranges that have been finished.
     pub ranges: u64,

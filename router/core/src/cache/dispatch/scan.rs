@@ -16,7 +16,7 @@ use super::{
     attribution::{WithTrailer, append_attribution},
     coverage::Coverage,
     dispatcher::Dispatcher,
-    fan_out::{FanOut, Filter, Gathered, NodeResult},
+    fan_out::{FanOut, Filter, NodeResult},
 };
 use crate::cache::Failure;
 
@@ -109,8 +109,7 @@ impl Dispatcher {
             keys.truncate(keys_max);
             0
         };
-        let fan_out = FanOut { method, filter, hashes: 0..=u64::MAX };
-        let coverage = self.gather_into(fan_out, ask, read_keys, merge, deadline).await?;
+        let coverage = self.gather(FanOut::all(method, filter), ask, read_keys, merge, deadline).await?;
         Ok(FirstKeys { keys, total, coverage })
     }
 
@@ -121,7 +120,14 @@ impl Dispatcher {
                 let CountReply { view, total, done } = decode(frame)?;
                 Ok(NodeResult { value: total, done, view })
             };
-            self.gather((Method::Count, 0), filter, |selection| selection, read, deadline).await.map(Total::of)
+            let mut count = 0;
+            let merge = |part: u64| {
+                count += part;
+                0
+            };
+            let coverage =
+                self.gather(FanOut::all(Method::Count, filter), |selection| selection, read, merge, deadline).await?;
+            Ok(Total { count, coverage })
         })
     }
 
@@ -152,16 +158,9 @@ impl Dispatcher {
                 count += removed;
                 removed
             };
-            let fan_out = FanOut { method: Method::Remove, filter, hashes: 0..=u64::MAX };
-            let coverage = self.gather_into(fan_out, ask, read, merge, deadline).await?;
+            let coverage = self.gather(FanOut::all(Method::Remove, filter), ask, read, merge, deadline).await?;
             Ok(Total { count, coverage })
         })
-    }
-}
-
-impl Total {
-    fn of(Gathered { parts, coverage }: Gathered<u64>) -> Self {
-        Self { count: parts.iter().sum(), coverage }
     }
 }
 

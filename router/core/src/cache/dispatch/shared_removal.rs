@@ -103,7 +103,7 @@ impl Dispatcher {
                 0
             };
             let fan_out = FanOut { method: Method::SharedRemove, filter, hashes: 0..=u64::MAX };
-            let coverage = self.gather_into(fan_out, ask, read, merge, deadline).await;
+            let coverage = self.gather(fan_out, ask, read, merge, deadline).await;
             if let Some(shared) = fence.filter(|_| coverage.as_ref().is_ok_and(Coverage::is_complete)) {
                 if has_lapsed || !shared.has_same_primaries() {
                     results.iter_mut().for_each(|result| result.is_unfinished = true);

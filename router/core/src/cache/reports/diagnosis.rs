@@ -14,7 +14,10 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Cache, Coverage, Failure, Filter, dispatch::NodeResult};
+use crate::cache::{
+    Cache, Coverage, Failure, Filter,
+    dispatch::{FanOut, NodeResult},
+};
 
 /// The fewest reads, both recent and earlier ones, from which a drop of the hit ratio is reported.
 const DROP_READS_MIN: u64 = 200;
@@ -123,16 +126,18 @@ impl Cache {
             let mut reply: LargestKeysReply = decode(frame)?;
             Ok(NodeResult { done: std::mem::take(&mut reply.done), view: reply.view, value: reply })
         };
-        let gathered = self.dispatcher.gather((Method::LargestKeys, 0), filter, ask, read, deadline).await?;
         let mut all = LargestKeysReply::default();
-        for part in gathered.parts {
+        let merge = |part: LargestKeysReply| {
             all.keys.extend(part.keys);
             all.looked_at += part.looked_at;
             all.is_sample |= part.is_sample;
-        }
+            0
+        };
+        let coverage =
+            self.dispatcher.gather(FanOut::all(Method::LargestKeys, filter), ask, read, merge, deadline).await?;
         all.keys.sort_by(|one, other| other.bytes.cmp(&one.bytes).then_with(|| one.key.cmp(&other.key)));
         all.keys.truncate(keys_max as usize);
-        Ok((all, gathered.coverage))
+        Ok((all, coverage))
     }
 }
 

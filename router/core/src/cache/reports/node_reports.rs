@@ -22,11 +22,7 @@ use crate::{
 
 impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.
-    pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> PerNode<NodeStats> {
-        self.ask_for_stats(namespace, deadline).await
-    }
-
-    fn ask_for_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> BoxFuture<'_, PerNode<NodeStats>> {
+    pub fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> BoxFuture<'_, PerNode<NodeStats>> {
         Box::pin(async move {
             let ask = |node| async move {
                 let frame = self.dispatcher.call(node, Method::Stats, &StatsRequest { namespace }, deadline).await?;
@@ -110,15 +106,9 @@ impl Cache {
         self.dispatcher.leases(deadline).await
     }
 
-    /// Returns the coverage of a set of per-node responses, using the current view. That overstates it after a
-    /// failover during the request, so prefer [`Self::contributors_by`].
-    pub fn contributors<T>(&self, nodes: &[(NodeId, Option<T>)]) -> Coverage {
-        Self::contributors_by(&self.dispatcher.view.load(), nodes)
-    }
-
     /// Returns the coverage of a set of per-node responses. Pass a view from before the request, because a node that
     /// has become a range's primary since then may not have reported on that range.
-    pub fn contributors_by<T>(view: &View, nodes: &[(NodeId, Option<T>)]) -> Coverage {
+    pub fn contributors<T>(view: &View, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         let silent = nodes.iter().filter(|(_, response)| response.is_none());
         let missing: BTreeSet<NodeId> = silent.map(|(node, _)| *node).collect();
         let is_lost = |primary: Option<NodeId>| primary.is_none_or(|primary| missing.contains(&primary));

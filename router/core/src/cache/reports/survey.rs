@@ -4,7 +4,10 @@ use bytes::Bytes;
 use ringhold_model::wire::{Method, Survey, SurveyReply, SurveyRequest, decode};
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Cache, Coverage, Failure, Filter, dispatch::NodeResult};
+use crate::cache::{
+    Cache, Coverage, Failure, Filter,
+    dispatch::{FanOut, NodeResult},
+};
 
 /// The maximum number of records that one node scans for a survey. If it has more, it extrapolates.
 const SURVEY_RECORDS_MAX: u64 = 1_000_000;
@@ -31,9 +34,12 @@ impl Cache {
             let reply: SurveyReply = decode(frame)?;
             Ok(NodeResult { value: reply.survey, done: reply.done, view: reply.view })
         };
-        let gathered = self.dispatcher.gather((Method::Survey, 0), filter, ask, read, deadline).await?;
         let mut survey = Survey::default();
-        gathered.parts.iter().for_each(|part| survey.add(part));
-        Ok(Surveyed { survey, coverage: gathered.coverage })
+        let merge = |part: Survey| {
+            survey.add(&part);
+            0
+        };
+        let coverage = self.dispatcher.gather(FanOut::all(Method::Survey, filter), ask, read, merge, deadline).await?;
+        Ok(Surveyed { survey, coverage })
     }
 }

@@ -185,7 +185,7 @@ async fn health(api: Arc<ApiState>, input: Input) -> Result<Response, ApiError> 
     let unneeded = backends.iter().filter(|check| check.ok && check.detail.contains(BackendState::UNNEEDED));
     let unneeded: Vec<_> = unneeded.map(|check| format!("{}: {}", check.name, check.detail)).collect();
     checks.extend(backends);
-    let coverage = Cache::contributors_by(&view, &nodes);
+    let coverage = Cache::contributors(&view, &nodes);
     // A node that has lost its majority still reports its statistics, but serves no request.
     let has_no_lease = !findings.0.is_empty() && findings.0.iter().all(|(_, node)| !node.has_lease);
     let is_outage = coverage.nodes_done() == 0 || has_no_lease;

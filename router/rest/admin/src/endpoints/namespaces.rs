@@ -255,7 +255,7 @@ async fn list(api: Arc<ApiState>, input: Input<Nothing, ListQuery>) -> Result<Co
     let (nodes, findings) = join(api.cache.node_stats(None, deadline), OptionFuture::from(findings)).await;
     let responded = || nodes.iter().filter_map(|(_, stats)| stats.as_ref());
     let mut activities = findings.map(|findings| activity::by_namespace(responded(), &findings));
-    let coverage = coverage_counts(&require_any_node(Cache::contributors_by(&view, &nodes))?);
+    let coverage = coverage_counts(&require_any_node(Cache::contributors(&view, &nodes))?);
     let mut sizes: BTreeMap<NamespaceId, (u64, u64)> = BTreeMap::new();
     for space in responded().flat_map(|stats| &stats.spaces) {
         let (items, bytes) = sizes.entry(space.namespace).or_default();

@@ -261,7 +261,7 @@ async fn ask_nodes<Q>(
     let namespace = api.namespace(&input.head.headers, input.deadline, kind).await?.unwrap_or(NO_NAMESPACE);
     let view = api.shared.view.load_full();
     let nodes = api.cache.node_behind(&BehindRequest { namespace, letters }, input.deadline).await;
-    let coverage = Cache::contributors_by(&view, &nodes);
+    let coverage = Cache::contributors(&view, &nodes);
     let coverage = coverage_counts(&if kind == CallKind::Read { require_any_node(coverage)? } else { coverage });
     Ok((nodes.into_iter().filter_map(|(_, report)| report).collect(), coverage))
 }

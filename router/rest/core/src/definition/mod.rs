@@ -5,7 +5,6 @@
 
 mod builder;
 mod item_endpoint;
-#[doc(hidden)]
 pub mod near_miss;
 mod response;
 mod validator;

@@ -94,7 +94,7 @@ async fn scan(api: Arc<ApiState>, input: Input<Nothing, Params>) -> Result<Cover
     let (walk, start) = position(&view.state, filter, input.query.cursor.as_deref().unwrap_or_default())?;
     let content = ScanContent::EncryptionKeys;
     let request = PageRequest { filter, from_hash: start.from_hash, records_max: PAGE_ITEMS, content };
-    let page = api.to_api_error(api.cache.page(request, input.deadline).await, CallKind::Read)?;
+    let page = api.to_api_error(api.cache.page(request, None, input.deadline).await, CallKind::Read)?;
     let nodes: Vec<_> = view.active_nodes().filter_map(|node| view.state.value_keys.get(&node)).collect();
     let next_cursor = page.next_hash.map(|from_hash| Cursor { from_hash, ..start }.encode(&walk));
     Ok(Covered(Page { next_cursor, ..Page::of(&page.entries, &nodes) }, coverage_counts(&page.coverage)))

@@ -15,6 +15,7 @@ use super::{
     },
     set::{
         query::{Keep, keep},
+        request::ONE,
         response::Stored,
     },
 };
@@ -161,8 +162,8 @@ fn enum_parameters_are_checked_and_unknown_ones_ignored() {
     assert_eq!(kinds(read(Some("wait=5000&early=1"))), ["value_error", "value_error"], "for whom?");
     assert_eq!(kinds(read(Some("lease=0&wait=60001"))), ["greater_than_equal", "less_than_equal"]);
     assert_eq!(read(Some("wait=0&early=0")), read(None), "a default is the same as no parameter");
-    assert!(keep(Some("keep_ttl=true")).unwrap().ttl && keep(None).unwrap() == Keep::default());
-    assert_eq!(kinds(keep(Some("ttl=5"))), ["extra_forbidden"], "it belongs in the body");
+    assert!(keep(Some("keep_ttl=true"), &ONE).unwrap().ttl && keep(None, &ONE).unwrap() == Keep::default());
+    assert_eq!(kinds(keep(Some("ttl=5"), &ONE)), ["extra_forbidden"], "it belongs in the body");
     assert_eq!(kinds(backend_of(Some("backend=&backnd=file"), &DELETE)), ["extra_forbidden", "enum"]);
     assert!(none(Some("max_items=1"), &Names::strict(&[], &[])).is_err());
 }

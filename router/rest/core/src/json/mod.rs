@@ -18,13 +18,8 @@ mod timestamp;
 pub use compact::{DEPTH_MAX, JsonFault, compact, unescape};
 pub use kind::{JsonKind, kind};
 pub use number::{Whole, whole, write_number};
-pub use read::{Error, Error as Unfit, items, list, members, object, utf8};
+pub use read::{Error, items, list, members, object, utf8};
 pub use reader::{Fields, Member, Reader, Value};
 pub use ringhold_model::json_text::{as_it_stands, write_string};
 pub use split::{Format, Layout, Piece, SplitFault, Splitter};
 pub use timestamp::{parse_timestamp, write_timestamp};
-
-/// Another name for [`parse_timestamp`].
-pub use timestamp::parse_timestamp as parse_stamp;
-/// Another name for [`write_timestamp`].
-pub use timestamp::write_timestamp as write_stamp;

@@ -148,7 +148,7 @@ async fn a_slow_scan_returns_a_short_page_before_the_deadline() {
     }
     let request = PageRequest { filter: FILTER, from_hash: 0, records_max: 10, content: ScanContent::Info };
     let deadline = soon();
-    let page = mock.cache().whole_page(request, deadline).await.unwrap();
+    let page = mock.cache().whole_page(request, None, deadline).await.unwrap();
     assert_eq!((page.entries.len(), page.next_hash), (0, Some(25 << 56)));
     assert!(deadline.remaining() >= Duration::from_millis(2_400), "there is time to answer");
 }

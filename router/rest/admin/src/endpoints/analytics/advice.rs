@@ -140,7 +140,7 @@ async fn advice(api: Arc<ApiState>, input: Input) -> Result<Covered<AdviceRespon
     let view = api.shared.view.load_full();
     let findings = api.cache.findings(DiagnosisRequest { with_spaces: true, ..Default::default() }, input.deadline);
     let (nodes, findings) = join(api.cache.simulations(input.deadline), findings).await;
-    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let coverage = require_any_node(Cache::contributors(&view, &nodes))?;
     let nodes: Vec<_> = nodes.into_iter().filter_map(|(_, node)| node).collect();
     let mut reads = findings.reads();
     let mut situation = situation(&view.state, &nodes);

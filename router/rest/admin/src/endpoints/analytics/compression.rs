@@ -168,7 +168,7 @@ async fn compression(
     let id = api.namespace(headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
     let view = api.shared.view.load_full();
     let nodes = api.cache.compression(CompressionRequest::new(id, input.query.estimate), deadline).await;
-    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let coverage = require_any_node(Cache::contributors(&view, &nodes))?;
     let situation = Situation {
         namespace: namespace_name(headers)?,
         config: view.state.config_of(id, Backend::Memory).0,

@@ -156,7 +156,7 @@ async fn hot_keys(api: Arc<ApiState>, input: Input<Nothing, Rows>) -> Result<Cov
     let (request, view) = (AnalyticsRequest { namespace, backend, hot_keys_max: limit }, api.shared.view.load_full());
     let findings = api.cache.findings(DiagnosisRequest::default(), input.deadline);
     let (nodes, findings) = join(api.cache.node_usage(&request, input.deadline), findings).await;
-    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let coverage = require_any_node(Cache::contributors(&view, &nodes))?;
     let lists = || nodes.iter().filter_map(|(_, usage)| Some(&usage.as_ref()?.hot_keys));
     let since_ms = wall_ms().saturating_sub(lists().map(|list| list.window_ms).max().unwrap_or_default());
     let add = if findings.has_failover_since(since_ms) { HotKeys::add_overlapping } else { HotKeys::add };
@@ -202,7 +202,7 @@ async fn backends(api: Arc<ApiState>, input: Input) -> Result<Covered<BackendsRe
     let namespace = api.namespace(&input.head.headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
     let view = api.shared.view.load_full();
     let nodes = api.cache.node_stats(Some(namespace), deadline).await;
-    let mut coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let mut coverage = require_any_node(Cache::contributors(&view, &nodes))?;
     let mut rows = Vec::new();
     for &backend in Backend::ALL {
         let mut space = SpaceStats::empty(namespace, backend);
@@ -226,7 +226,7 @@ async fn usage_of<Q>(
     let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
     let view = api.shared.view.load_full();
     let nodes = api.cache.node_usage(&request, input.deadline).await;
-    let coverage = require_any_node(Cache::contributors_by(&view, &nodes))?;
+    let coverage = require_any_node(Cache::contributors(&view, &nodes))?;
     let mut usage = Usage::default();
     nodes.iter().filter_map(|(_, report)| report.as_ref()).for_each(|report| usage.add(report));
     Ok((usage, coverage))

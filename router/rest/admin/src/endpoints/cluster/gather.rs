@@ -24,7 +24,7 @@ pub(super) async fn gather(api: &ApiState) -> (NodeReports, Coverage) {
         cache.leases(deadline),
     );
     let (stats, progress, releases, leases) = asked.await;
-    let coverage = Cache::contributors_by(&view, &stats);
+    let coverage = Cache::contributors(&view, &stats);
     let mut nodes: BTreeMap<NodeId, NodeReport> = BTreeMap::new();
     for (node, stats) in stats {
         nodes.entry(node).or_default().holdings = stats.as_ref().map(Holdings::from);

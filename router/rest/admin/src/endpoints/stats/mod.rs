@@ -338,7 +338,7 @@ async fn stats(api: Arc<ApiState>, input: Input<Nothing, BackendParam>) -> Resul
         join4(api.cache.node_stats(Some(wanted), deadline), whole_nodes, simulations, findings).await;
     let node_limits = [memory_limits(&nodes), memory_limits(&whole_nodes)].concat();
     let reads = (!findings.0.is_empty()).then(|| findings.reads().remove(&(wanted, backend)).unwrap_or_default());
-    let coverage = coverage_counts(&require_any_node(Cache::contributors_by(&view, &nodes))?);
+    let coverage = coverage_counts(&require_any_node(Cache::contributors(&view, &nodes))?);
     let mut warnings = api.cache.warnings(&nodes, namespace);
     warnings.extend(reads.as_ref().and_then(drop_sentence));
     let node_figures = |stats: wire::NodeStats| {

@@ -249,7 +249,7 @@ impl Export {
         // Take the export time before the nodes measure the remaining TTLs. An import counts the TTLs from that time,
         // so a later one would extend the items' lifetime whenever a node responds slowly.
         let now_ms = self.api.shared.view.agreed_ms();
-        let page = self.api.cache.page(request, self.api.deadline()).await?;
+        let page = self.api.cache.page(request, None, self.api.deadline()).await?;
         let strategy = self.api.shared.view.load().state.config_of(namespace, backend).0.strategy;
         Ok((Source { backend, strategy, now_ms }, page))
     }

@@ -211,7 +211,7 @@ async fn scan(
     let records_max = limit as usize;
     let request = PageRequest { filter, from_hash: start.from_hash, records_max, content: ScanContent::Described };
     let failed = |failure| api.error(&failure, CallKind::Read);
-    let page = api.cache.whole_tagged_page(request, tag, deadline).await.map_err(failed)?;
+    let page = api.cache.whole_page(request, tag, deadline).await.map_err(failed)?;
     let mut coverage = page.coverage;
     let mut total_keys = None;
     if text.is_empty() && has_total {

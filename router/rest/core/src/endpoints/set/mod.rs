@@ -25,7 +25,7 @@ pub(crate) async fn set(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     {
         let surroundings = request.surroundings(api, &body);
         let names = request::ONE.within(&surroundings);
-        keep = query::keep_with(request.query, &names)?;
+        keep = query::keep(request.query, &names)?;
         set = request::parse_with(&body, None, &api.options().limits, &names)?;
     }
     let context = WriteContext { caller, parsed: request.parsed, deadline };

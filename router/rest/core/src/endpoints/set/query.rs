@@ -1,6 +1,5 @@
 //! The query parameters of `set`.
 
-use super::request::ONE;
 use crate::{
     error::ApiError,
     parse::{
@@ -19,11 +18,7 @@ pub struct Keep {
 }
 
 /// Parses the query string of `set`.
-pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
-    keep_with(query, &ONE)
-}
-
-pub(super) fn keep_with(query: Option<&str>, names: &Names<'_>) -> Result<Keep, ApiError> {
+pub(crate) fn keep(query: Option<&str>, names: &Names<'_>) -> Result<Keep, ApiError> {
     if query.is_none() {
         return Ok(Keep::default());
     }

@@ -91,11 +91,6 @@ pub fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<SetRequest<'a>, Api
     parse_with(bytes, None, limits, &ONE)
 }
 
-/// Parses the body of a `getset` request. `key` comes from the path, and a key in the body is ignored.
-pub fn parse_keyed<'a>(bytes: &'a [u8], key: Cow<'a, str>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
-    parse_with(bytes, Some(key), limits, &ONE)
-}
-
 /// Parses the body of `set`, or with a `key` that of `getset`. `names` judges its unknown fields.
 pub(crate) fn parse_with<'a>(
     bytes: &'a [u8],

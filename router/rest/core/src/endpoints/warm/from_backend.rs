@@ -246,7 +246,7 @@ impl Warming {
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
         let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
         let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Info };
-        let page = self.api.cache.page(request, self.api.deadline()).await;
+        let page = self.api.cache.page(request, None, self.api.deadline()).await;
         let page = page.map_err(|failure| self.api.error(&failure, CallKind::Read))?;
         self.coverage.join(&page.coverage);
         self.from_hash = page.next_hash;

@@ -131,11 +131,6 @@ impl Splitter {
         Self { large_bytes_max: bytes_max, ..self }
     }
 
-    /// Returns the number of buffered bytes of the item that is still arriving.
-    pub fn unfinished_bytes(&self) -> usize {
-        self.window.marked()
-    }
-
     /// Returns the number of bytes in the buffer, including those that were read ahead to detect the layout.
     pub(crate) fn buffered_bytes(&self) -> usize {
         self.window.buffered()

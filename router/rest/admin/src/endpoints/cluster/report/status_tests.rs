@@ -197,7 +197,7 @@ fn a_plan_is_shown_with_its_flows() {
 
 #[test]
 fn settings_are_shown() {
-    let response = serde_json::to_value(SettingsChangeResponse::new(&state().settings, 51)).unwrap();
+    let response = serde_json::to_value(SettingsChangeResponse::of(&state(), 51)).unwrap();
     assert_eq!(response["version"], 51);
     assert_eq!(
         response["settings"],

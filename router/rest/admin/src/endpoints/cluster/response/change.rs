@@ -99,12 +99,11 @@ pub struct SettingsChangeResponse {
 
 impl SettingsChangeResponse {
     /// Builds the response for settings that every serving node has applied.
-    pub fn new(settings: &cluster::Settings, version: u64) -> Self {
-        Self { message: "The settings are in force on every serving node", settings: settings.into(), version }
-    }
-
-    /// Like [`Self::new`], with all the settings of `state`.
     pub(in crate::endpoints::cluster) fn of(state: &ClusterState, version: u64) -> Self {
-        Self { settings: ClusterSettings::of(state), ..Self::new(&state.settings, version) }
+        Self {
+            message: "The settings are in force on every serving node",
+            settings: ClusterSettings::of(state),
+            version,
+        }
     }
 }

@@ -63,7 +63,6 @@ pub struct ClusterResponse {
 
 /// A link, as its sender measures it with one probe per second.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ClusterLink {
     /// The id of the node that sends the probes. Null for this router.
     #[schema(required)]
@@ -77,7 +76,6 @@ pub struct ClusterLink {
 
 /// Maintenance mode, in which no range is reset or moved because a node is down.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct ClusterMaintenance {
     pub enabled: bool,
     /// The seconds until the mode ends by itself, or 0 if it is off. They fall in steps of 10, and only while there is a leader.
@@ -92,7 +90,6 @@ impl From<&ClusterState> for ClusterMaintenance {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
 pub struct RefusedNode {
     /// The address at which routers and other nodes reach the node.
     pub address: String,
