@@ -25,7 +25,7 @@ impl Coverage {
     }
 
     /// Appends `,"coverage":{...},"complete":bool` to a JSON object that already has members.
-    pub fn write_members(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write_members(&self, out: &mut Vec<u8>) {
         let mut number = itoa::Buffer::new();
         for (label, value) in [
             (",\"coverage\":{\"nodes\":", self.nodes),

@@ -19,7 +19,7 @@ pub enum Reads {
 
 impl Reads {
     /// Returns `Strict` if `needs_primary` is set, and otherwise `Fresh`.
-    pub const fn strict_if(needs_primary: bool) -> Self {
+    pub(crate) const fn strict_if(needs_primary: bool) -> Self {
         if needs_primary { Self::Strict } else { Self::Fresh }
     }
 

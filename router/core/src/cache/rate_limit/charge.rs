@@ -175,7 +175,7 @@ impl Cache {
     ///
     /// # Errors
     /// The namespace's operations quota is exhausted.
-    pub async fn charge_keys(&self, namespace: &str, count: usize, caller: &Caller) -> Result<(), Failure> {
+    pub(crate) async fn charge_keys(&self, namespace: &str, count: usize, caller: &Caller) -> Result<(), Failure> {
         match self.operations_quota(namespace).filter(|_| count > 0) {
             Some(quota) => self.charge_whole(quota, count, Some(caller)).await,
             None => Ok(()),

@@ -8,14 +8,14 @@ mod audit;
 mod backup;
 pub mod cluster;
 mod conditions;
-pub mod config;
+pub(crate) mod config;
 mod diagnostics;
 mod document;
 mod health;
 mod namespaces;
 mod notifications;
 pub mod pages;
-pub mod stats;
+pub(crate) mod stats;
 mod whoami;
 mod write_behind;
 

@@ -6,11 +6,11 @@
 pub mod atomic;
 pub mod batch;
 mod clear;
-pub mod delete;
+pub(crate) mod delete;
 mod dispatch;
 mod encryption_keys;
 pub mod events;
-pub mod export;
+pub(crate) mod export;
 pub mod get;
 pub mod import;
 mod items;

@@ -22,7 +22,7 @@ impl ApiError {
 
     /// Appends the error as the result of one item of a batch: a JSON object like the response body, without the
     /// request id.
-    pub fn write_item(&self, out: &mut Vec<u8>) {
+    pub(crate) fn write_item(&self, out: &mut Vec<u8>) {
         out.push(b'{');
         self.write_members(out);
         out.push(b'}');

@@ -36,7 +36,7 @@ impl FieldFault {
 
     /// Sets the echoed input to `raw`, which must be valid JSON.
     #[cold]
-    pub fn with_raw(mut self, raw: &str) -> Self {
+    pub(crate) fn with_raw(mut self, raw: &str) -> Self {
         let short = if raw.len() <= INPUT_BYTES_MAX { compact(raw).ok() } else { None };
         self.input = short.map_or_else(|| preview(raw), |text| String::from_utf8_lossy(&text).into_owned());
         self
@@ -84,7 +84,7 @@ pub struct Location<'p> {
 
 impl Location<'static> {
     /// The top level of the body.
-    pub const BODY: Self = Self { part: "body", index: None, name: None };
+    pub(crate) const BODY: Self = Self { part: "body", index: None, name: None };
 
     /// Returns the location of the item at `index` in a body that is a list.
     pub const fn item(index: usize) -> Self {

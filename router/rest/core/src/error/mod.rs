@@ -184,7 +184,7 @@ impl ApiError {
 
     /// Converts a write's conflict with the existing item. The write's first `header_conditions` conditions came from
     /// headers, and fail with 412.
-    pub fn from_conflict(conflict: Conflict, header_conditions: usize) -> Self {
+    pub(crate) fn from_conflict(conflict: Conflict, header_conditions: usize) -> Self {
         let (what, version) = match conflict {
             Conflict::Unmet { at, version } if usize::from(at) < header_conditions => (Unmet::Header, version),
             Conflict::Unmet { version, .. } => (Unmet::Body, version),

@@ -8,7 +8,7 @@ use thiserror::Error;
 use super::reader::Value;
 
 /// The maximum nesting depth of a value's arrays and objects. Common JSON parsers reject deeper values.
-pub const DEPTH_MAX: usize = 128;
+pub(crate) const DEPTH_MAX: usize = 128;
 
 /// The reason why syntactically valid JSON is rejected as a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

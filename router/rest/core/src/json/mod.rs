@@ -15,11 +15,13 @@ mod scanner;
 mod split;
 mod timestamp;
 
-pub use compact::{DEPTH_MAX, JsonFault, compact, unescape};
+pub use compact::{JsonFault, compact, unescape};
 pub use kind::{JsonKind, kind};
-pub use number::{Whole, whole, write_number};
+pub(crate) use number::write_number;
+pub use number::{Whole, whole};
 pub use read::{Error, items, list, members, object, utf8};
 pub use reader::{Fields, Member, Reader, Value};
 pub use ringhold_model::json_text::{as_it_stands, write_string};
 pub use split::{Format, Layout, Piece, SplitFault, Splitter};
-pub use timestamp::{parse_timestamp, write_timestamp};
+pub use timestamp::parse_timestamp;
+pub(crate) use timestamp::write_timestamp;

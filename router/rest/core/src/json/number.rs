@@ -53,7 +53,7 @@ fn scaled(digits: &[u8], zeros: u32) -> Option<u64> {
 
 /// Appends `value` in decimal.
 #[inline(always)]
-pub fn write_number(out: &mut Vec<u8>, value: u64) {
+pub(crate) fn write_number(out: &mut Vec<u8>, value: u64) {
     if value < 10 { out.push(b'0' + value as u8) } else { write_digits(out, value) }
 }
 

@@ -17,7 +17,7 @@ thread_local! {
 }
 
 /// Appends the timestamp for `ms`, in Unix milliseconds, without quotes. Times after the year 9999 are clamped.
-pub fn write_timestamp(out: &mut Vec<u8>, ms: u64) {
+pub(crate) fn write_timestamp(out: &mut Vec<u8>, ms: u64) {
     let ms = ms.min(TIMESTAMP_MS_MAX);
     if ms.wrapping_sub(LAST.get().0) >= DAY_MS {
         turn_to(ms / DAY_MS);

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Rejects a `Content-Type` that is not JSON. A missing header is treated as JSON.
-pub fn check_content_type(content_type: Option<&[u8]>) -> Result<(), ApiError> {
+pub(crate) fn check_content_type(content_type: Option<&[u8]>) -> Result<(), ApiError> {
     if content_type == Some(b"application/json") {
         return Ok(());
     }
@@ -23,7 +23,7 @@ pub fn check_content_type(content_type: Option<&[u8]>) -> Result<(), ApiError> {
 
 /// Returns the format that an import's `Content-Type` declares. A body that is declared as JSON may still turn out to
 /// be NDJSON.
-pub fn import_format(content_type: Option<&[u8]>) -> Result<Format, ApiError> {
+pub(crate) fn import_format(content_type: Option<&[u8]>) -> Result<Format, ApiError> {
     match media_type(content_type).as_deref() {
         Some("application/x-ndjson" | "application/ndjson" | "application/jsonl" | "application/x-jsonlines") => {
             Ok(Format::Ndjson)

@@ -26,7 +26,7 @@ pub const TAGS_MAX: usize = 64;
 const CODINGS: [&str; 4] = ["--gzip", "-gzip", "-br", "-zstd"];
 
 /// Parses `If-Match` and `If-None-Match`. It does not allocate if both are missing.
-pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
+pub(crate) fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
     let mut conditions = Vec::new();
     let mut faults = Vec::new();
     for (name, shown, any, of) in [

@@ -25,7 +25,7 @@ pub fn path_text<'a>(encoded: &'a str, name: &str) -> Result<Cow<'a, str>, ApiEr
 }
 
 /// Parses the path parameter `name` as a backend.
-pub fn path_backend(encoded: &str, name: &str) -> Result<Backend, ApiError> {
+pub(crate) fn path_backend(encoded: &str, name: &str) -> Result<Backend, ApiError> {
     let location = Location { part: "path", index: None, name: None };
     scalar::backend_at(&path_text(encoded, name)?, &location, &[name]).map_err(ApiError::invalid)
 }

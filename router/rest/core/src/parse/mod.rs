@@ -20,12 +20,14 @@ pub mod shape;
 pub(crate) mod tags;
 pub(crate) mod value;
 
-pub use body::{check_content_type, import_format};
-pub use key::{path_backend, path_key, path_text};
+pub(crate) use body::{check_content_type, import_format};
+pub(crate) use key::path_backend;
+pub use key::{path_key, path_text};
 pub use limits::{
-    HOT_KEYS_DEFAULT, HOT_KEYS_MAX, LEASE_S_MAX, Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX,
-    PATTERN_BYTES_MAX, PREFIXES_DEFAULT, PREFIXES_MAX, WAIT_MS_MAX,
+    HOT_KEYS_DEFAULT, HOT_KEYS_MAX, LEASE_S_MAX, Limits, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PREFIXES_DEFAULT,
+    PREFIXES_MAX, WAIT_MS_MAX,
 };
+pub(crate) use limits::{OFFSET_MAX, PATTERN_BYTES_MAX};
 pub use ringhold_model::metadata::known_tags;
-pub use scalar::unconfigured;
+pub(crate) use scalar::unconfigured;
 pub use value::lifetime;

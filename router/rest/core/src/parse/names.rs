@@ -113,13 +113,13 @@ impl<'n> Names<'n> {
     }
 
     /// Checks the query string of an endpoint that has no query parameters.
-    pub fn check_query(&self, text: Option<&str>) -> Result<(), ApiError> {
+    pub(crate) fn check_query(&self, text: Option<&str>) -> Result<(), ApiError> {
         if text.is_none() { Ok(()) } else { query::none(text, self) }
     }
 
     /// Checks the body of an endpoint that accepts none. An empty body, `null`, `[]` and `{}` pass. `None` stands for a
     /// body that was too long to read.
-    pub fn check_no_body(&self, bytes: Option<&[u8]>) -> Result<(), ApiError> {
+    pub(crate) fn check_no_body(&self, bytes: Option<&[u8]>) -> Result<(), ApiError> {
         let text = bytes.map_or("...".into(), String::from_utf8_lossy);
         match json::members(&text, UNKNOWN_NAMES_MAX) {
             Ok((members, _)) => body::into_result(self.faults(&text, &members, &Location::BODY)),

@@ -14,7 +14,7 @@ pub(crate) use self::params::Params;
 pub(super) use self::params::decoded;
 
 /// The parameter names that `delete-batch` accepts.
-pub const DELETE_BATCH: Names<'static> = Names::strict(&["backend"], &[]);
+pub(crate) const DELETE_BATCH: Names<'static> = Names::strict(&["backend"], &[]);
 /// The parameter names that the deletion of one key accepts.
 pub const DELETE: Names<'static> = DELETE_BATCH.with_key_in_path(true);
 pub(crate) const FALSE_OR_TRUE: [&str; 2] = ["false", "true"];
@@ -22,13 +22,13 @@ pub(crate) const QUERY: Location<'static> = Location { part: "query", index: Non
 
 /// The query parameters of `delete` and `delete-batch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct BackendQuery {
+pub(crate) struct BackendQuery {
     /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
 }
 
 /// Parses a query string whose only parameter is `backend`. `names` decides how unknown parameters are handled.
-pub fn backend_of(query: Option<&str>, names: &Names<'_>) -> Result<BackendQuery, ApiError> {
+pub(crate) fn backend_of(query: Option<&str>, names: &Names<'_>) -> Result<BackendQuery, ApiError> {
     let mut params = Params::read(query, names);
     let backend = params.backend();
     params.done(BackendQuery { backend })

@@ -1,7 +1,7 @@
 //! The path of the raw route, which names the namespace as well as the key, because build tools cannot add headers.
 
 /// The route at which a value is a plain HTTP resource.
-pub const ROUTE: &str = "/api/cache/raw/{namespace}/{*key}";
+pub(crate) const ROUTE: &str = "/api/cache/raw/{namespace}/{*key}";
 /// The part of the path that precedes the namespace.
 pub const PREFIX: &str = "/api/cache/raw/";
 

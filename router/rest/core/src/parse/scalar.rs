@@ -129,7 +129,7 @@ pub(crate) fn repeated(raw: &str, location: &Location<'_>, path: &[&str]) -> Fie
 }
 
 /// Returns the error for a request that names a backend which `node` has not configured.
-pub fn unconfigured(backend: Backend, node: NodeId, loc: &[&str]) -> FieldFault {
+pub(crate) fn unconfigured(backend: Backend, node: NodeId, loc: &[&str]) -> FieldFault {
     let msg = format!("The backend `{backend}` is not configured on node {node}; set {} there", setting_of(backend));
     FieldFault::new("not_available", loc, msg).with_text(backend.as_str())
 }

@@ -31,7 +31,7 @@ const BODY: Location<'static> = Location::BODY;
 /// The pattern of a non-empty string without control characters (Unicode category Cc).
 pub const PLAIN: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
 /// The pattern of a glob, which must not contain `[^`.
-pub const GLOB: &str = r"^([^\[]|\[+[^\[^])*\[*$";
+pub(crate) const GLOB: &str = r"^([^\[]|\[+[^\[^])*\[*$";
 /// The pattern of a namespace name.
 pub const NAMESPACE: &str = "^[A-Za-z0-9._-]{1,64}$";
 /// The pattern of the flags of `notify-keyspace-events`.

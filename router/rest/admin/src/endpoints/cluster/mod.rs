@@ -9,7 +9,7 @@ mod gather;
 mod maintenance;
 mod nodes;
 mod plan;
-pub mod report;
+pub(crate) mod report;
 pub mod response;
 mod settings;
 mod status;

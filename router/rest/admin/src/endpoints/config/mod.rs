@@ -2,7 +2,7 @@
 
 mod echo;
 mod remarks;
-pub mod response;
+pub(crate) mod response;
 
 use std::{borrow::Cow, sync::Arc};
 

@@ -9,7 +9,7 @@ use ringhold_model::{
 
 /// The statistics of one backend in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Figures {
+pub(crate) struct Figures {
     /// The counters and limits.
     pub space: SpaceStats,
     /// The histogram of the time to serve one frame of single-key operations, in microseconds. It is empty if latency
@@ -20,7 +20,7 @@ pub struct Figures {
 impl Figures {
     /// Extracts the statistics of one namespace and backend from a node's report. The counters are zero if the node has
     /// no entry for them.
-    pub fn of_node(stats: &NodeStats, namespace: NamespaceId, backend: Backend) -> Self {
+    pub(crate) fn of_node(stats: &NodeStats, namespace: NamespaceId, backend: Backend) -> Self {
         let space = stats.spaces.iter().find(|space| space.namespace == namespace && space.backend == backend);
         Self {
             space: space.cloned().unwrap_or_else(|| SpaceStats::empty(namespace, backend)),
@@ -29,7 +29,7 @@ impl Figures {
     }
 
     /// Returns the sum of `figures`, or `None` if the iterator is empty.
-    pub fn sum<'a>(figures: impl Iterator<Item = &'a Self>) -> Option<Self> {
+    pub(crate) fn sum<'a>(figures: impl Iterator<Item = &'a Self>) -> Option<Self> {
         figures.cloned().reduce(|mut sum, other| {
             sum.space.add(&other.space);
             sum.latency_us.add(&other.latency_us);

@@ -1,7 +1,7 @@
 //! `GET /api/cache/stats`: the statistics of every node, and their exact sum.
 
 mod capacity;
-pub mod figures;
+pub(crate) mod figures;
 pub(super) mod policy;
 pub(super) mod reads;
 

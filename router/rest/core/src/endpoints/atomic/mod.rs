@@ -4,7 +4,7 @@
 //! they do to `set`.
 
 pub mod request;
-pub mod response;
+pub(crate) mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 

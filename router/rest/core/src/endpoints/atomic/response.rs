@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Writes the response of `getset`: the fields of a `set` response, and the previous item.
-pub fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&ItemRef<'_>>) {
+pub(crate) fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&ItemRef<'_>>) {
     raw(out, "{\"success\":true,\"found\":");
     raw(out, if previous.is_some() { "true" } else { "false" });
     string(out, ",\"message\":\"Stored\",\"key\":", key);
@@ -25,7 +25,7 @@ pub fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&
 
 /// The result of a successful increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub(crate) struct Counted {
     /// The value after the increment.
     pub value: i64,
     /// The item's new version.
@@ -37,7 +37,7 @@ pub struct Counted {
 }
 
 /// Writes the response of `incr`.
-pub fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
+pub(crate) fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
     string(out, "{\"success\":true,\"key\":", key);
     raw(out, ",\"value\":");
     raw(out, itoa::Buffer::new().format(counted.value));
@@ -48,7 +48,7 @@ pub fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
 }
 
 /// Writes the response of `touch` for an existing item, with its new TTL and version.
-pub fn touched(out: &mut Vec<u8>, key: &str, item: Version, ttl_ms: Option<u64>) {
+pub(crate) fn touched(out: &mut Vec<u8>, key: &str, item: Version, ttl_ms: Option<u64>) {
     string(out, "{\"success\":true,\"found\":true,\"message\":\"Touched\",\"key\":", key);
     ttl(out, ",\"ttl\":", ttl_ms);
     version(out, ",\"version\":", item);

@@ -4,7 +4,7 @@
 //! and each node receives at most one frame.
 
 pub mod request;
-pub mod response;
+pub(crate) mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 

@@ -34,7 +34,7 @@ pub(crate) fn eviction_remark(Evicted { count, by, limit }: Evicted) -> String {
 
 /// The response of a batch, written one result at a time.
 #[derive(Debug)]
-pub struct Results {
+pub(crate) struct Results {
     out: Vec<u8>,
     expected: usize,
     /// The numbers of results so far: all of them, those that were stored, found or deleted, and those that failed.
@@ -45,12 +45,12 @@ pub struct Results {
 
 impl Results {
     /// Starts a response for `expected` results.
-    pub fn new(expected: usize) -> Self {
+    pub(crate) fn new(expected: usize) -> Self {
         Self { out: vec![b' '; HEAD_BYTES], expected, total: 0, successful: 0, failed: 0 }
     }
 
     /// Appends the result of an item that was stored.
-    pub fn stored(&mut self, key: &str, outcome: &Stored) {
+    pub(crate) fn stored(&mut self, key: &str, outcome: &Stored) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         self.successful += 1;
         stored(&mut self.out, key, outcome);
@@ -59,7 +59,7 @@ impl Results {
 
     /// Appends the result of an item that was found. `at` holds its backend and the time of the read, in Unix
     /// milliseconds.
-    pub fn hit(&mut self, key: &str, item: &ItemRef<'_>, at: (Backend, u64), loader: Loader) {
+    pub(crate) fn hit(&mut self, key: &str, item: &ItemRef<'_>, at: (Backend, u64), loader: Loader) {
         let bytes = ITEM_BYTES + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
         self.begin(Some(key), bytes, ",\"success\":true,\"result\":");
         self.successful += 1;
@@ -68,14 +68,14 @@ impl Results {
     }
 
     /// Appends the result of a key that was not found.
-    pub fn miss(&mut self, key: &str, loader: Loader) {
+    pub(crate) fn miss(&mut self, key: &str, loader: Loader) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         miss(&mut self.out, key, loader);
         self.out.push(b'}');
     }
 
     /// Appends the result of a delete. `found` is whether the item existed.
-    pub fn deleted(&mut self, key: &str, found: bool) {
+    pub(crate) fn deleted(&mut self, key: &str, found: bool) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         self.successful += usize::from(found);
         deleted(&mut self.out, key, found);
@@ -84,7 +84,7 @@ impl Results {
 
     /// Appends the error of an item that failed or whose outcome is unknown. `key` is `None` if the item had no usable
     /// key.
-    pub fn failed(&mut self, key: Option<&str>, error: &ApiError) {
+    pub(crate) fn failed(&mut self, key: Option<&str>, error: &ApiError) {
         self.begin(key, RESULT_BYTES, ",\"success\":false,\"error\":");
         self.failed += 1;
         error.write_item(&mut self.out);
@@ -92,7 +92,7 @@ impl Results {
     }
 
     /// Finishes the response of `set-batch` or `warm`.
-    pub fn into_writes(self, coverage: &Coverage) -> Bytes {
+    pub(crate) fn into_writes(self, coverage: &Coverage) -> Bytes {
         let head = self.write_summary("");
         self.finish(head, coverage)
     }
@@ -120,12 +120,12 @@ impl Results {
     }
 
     /// Finishes the response of `get-batch`.
-    pub fn into_reads(self, coverage: &Coverage) -> Bytes {
+    pub(crate) fn into_reads(self, coverage: &Coverage) -> Bytes {
         self.into_keys(("Found", "found"), coverage)
     }
 
     /// Finishes the response of `delete-batch`.
-    pub fn into_deletes(self, coverage: &Coverage) -> Bytes {
+    pub(crate) fn into_deletes(self, coverage: &Coverage) -> Bytes {
         self.into_keys(("Deleted", "deleted"), coverage)
     }
 

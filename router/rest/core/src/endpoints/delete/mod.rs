@@ -1,6 +1,6 @@
 //! `DELETE /api/cache/delete/{key}`: deletes one item.
 
-pub mod response;
+pub(crate) mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 

@@ -3,7 +3,7 @@
 use crate::{json::write_string, respond::splice::raw};
 
 /// Writes the response of `delete`. `found` is whether the item existed.
-pub fn deleted(out: &mut Vec<u8>, key: &str, found: bool) {
+pub(crate) fn deleted(out: &mut Vec<u8>, key: &str, found: bool) {
     raw(
         out,
         if found {

@@ -6,7 +6,7 @@
 //! looks complete. An item whose value cannot be read is skipped, and the end of the export names it.
 
 mod merge;
-pub mod response;
+pub(crate) mod response;
 pub(super) mod schemas;
 
 use std::{io, sync::Arc, time::Duration};

@@ -24,7 +24,7 @@ pub(in crate::endpoints) const BACKEND_SEPARATOR: char = '\t';
 
 /// The summary at the end of an export.
 #[derive(Clone, Copy, Debug)]
-pub struct Tail {
+pub(crate) struct Tail {
     /// The number of exported items.
     pub items: u64,
     /// The start of the export, in Unix milliseconds.
@@ -34,7 +34,7 @@ pub struct Tail {
 }
 
 /// Writes the start of an export in the JSON format.
-pub fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
+pub(crate) fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
     string(out, "{\"success\":true,\"format\":\"json\",\"namespace\":", namespace);
     timestamp(out, ",\"exported_at\":", exported_at_ms);
     raw(out, ",\"data\":{");
@@ -42,7 +42,7 @@ pub fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
 
 /// The backend from which a page of items was exported, and the time at which the page was read.
 #[derive(Clone, Copy, Debug)]
-pub struct Source {
+pub(crate) struct Source {
     /// The backend.
     pub backend: Backend,
     /// The strategy that is configured for this backend.
@@ -52,7 +52,7 @@ pub struct Source {
 }
 
 /// Writes one item of an export in the JSON format.
-pub fn json_entry(out: &mut Vec<u8>, is_first: bool, key: &str, item: &ItemRef<'_>, source: Source) {
+pub(crate) fn json_entry(out: &mut Vec<u8>, is_first: bool, key: &str, item: &ItemRef<'_>, source: Source) {
     string(out, if is_first { "\n" } else { ",\n" }, key);
     out.push(b':');
     entry(out, key, item, source);
@@ -67,14 +67,14 @@ pub(super) fn json_namesake(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, so
 }
 
 /// Writes the end of an export in the JSON format.
-pub fn json_tail(out: &mut Vec<u8>, tail: &Tail) {
+pub(crate) fn json_tail(out: &mut Vec<u8>, tail: &Tail) {
     number(out, "\n},\"total_items\":", tail.items);
     tail.coverage.write_members(out);
     raw(out, "}\n");
 }
 
 /// Writes one item as an NDJSON line.
-pub fn ndjson_entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
+pub(crate) fn ndjson_entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     entry(out, key, item, source);
     out.push(b'\n');
 }
@@ -114,7 +114,7 @@ pub(super) fn add_stale_ttl(out: &mut Vec<u8>, stale_ms: u64) {
 }
 
 /// Writes the closing line of an NDJSON export.
-pub fn ndjson_tail(out: &mut Vec<u8>, namespace: &str, tail: &Tail) {
+pub(crate) fn ndjson_tail(out: &mut Vec<u8>, namespace: &str, tail: &Tail) {
     string(out, "{\"success\":true,\"format\":\"ndjson\",\"namespace\":", namespace);
     timestamp(out, ",\"exported_at\":", tail.exported_at_ms);
     number(out, ",\"total_items\":", tail.items);

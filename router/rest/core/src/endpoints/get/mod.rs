@@ -2,7 +2,7 @@
 
 pub(super) mod claim;
 pub mod query;
-pub mod response;
+pub(crate) mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 

@@ -19,7 +19,7 @@ const ROUNDING_MS: u64 = 3;
 ///
 /// If the read counts as an access, the item's last access time is exactly that time. For other reads the estimate is
 /// too early rather than too late, so that a client never keeps a value beyond its TTL.
-pub fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
+pub(crate) fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
     match item.accessed_at_ms {
         // An imported item may have a last access time in the future, so cap it at the current time.
         accessed_at_ms if accessed_at_ms > sent_ms + ROUNDING_MS => accessed_at_ms.min(wall_ms()),
@@ -28,7 +28,13 @@ pub fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
 }
 
 /// Writes the response for an item that was found. `read_ms` is the result of [`read_at_ms`].
-pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms): (Backend, u64), loader: Loader) {
+pub(crate) fn hit(
+    out: &mut Vec<u8>,
+    key: &str,
+    item: &ItemRef<'_>,
+    (backend, read_ms): (Backend, u64),
+    loader: Loader,
+) {
     raw(out, "{\"success\":true,\"found\":true");
     if is_stale(item) {
         raw(out, ",\"stale\":true");
@@ -60,13 +66,13 @@ pub(crate) fn field_ttls(out: &mut Vec<u8>, item: &ItemRef<'_>, now_ms: u64) {
 }
 
 /// Returns whether an item has expired. Only reads with `stale=true` return such items.
-pub fn is_stale<B>(item: &Item<B>) -> bool {
+pub(crate) fn is_stale<B>(item: &Item<B>) -> bool {
     item.ttl_ms == Some(0)
 }
 
 /// The client that loads an item that is missing or about to expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Loader {
+pub(crate) enum Loader {
     /// Any client may load the item, because the read did not ask for a claim.
     Anybody,
     /// The caller holds the claim, with this token.
@@ -76,7 +82,7 @@ pub enum Loader {
 }
 
 /// Writes the response for a key that was not found.
-pub fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
+pub(crate) fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
     let message = match loader {
         Loader::Anybody => "No such key",
         Loader::Caller(_) => "No such key: load it, and store it with the token as if_version",

@@ -1,9 +1,9 @@
 //! `POST /api/cache/set`: stores one item.
 
 mod keep;
-pub mod query;
+pub(crate) mod query;
 pub mod request;
-pub mod response;
+pub(crate) mod response;
 pub(super) mod route;
 pub(super) mod schemas;
 

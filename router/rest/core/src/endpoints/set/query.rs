@@ -10,7 +10,7 @@ use crate::{
 
 /// The query parameters of `set`, which select the properties of an existing item that the write keeps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Keep {
+pub(crate) struct Keep {
     /// Whether to keep the item's remaining TTL.
     pub ttl: bool,
     /// Whether to keep the item's raw form, if it holds bytes rather than JSON text.

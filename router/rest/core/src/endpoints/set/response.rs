@@ -9,7 +9,7 @@ use crate::respond::splice::{number, raw, string, ttl, version};
 
 /// The result of a successful write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stored {
+pub(crate) struct Stored {
     /// The size of the stored value in bytes.
     pub size: u64,
     /// The TTL in milliseconds, or `None` if the item never expires.
@@ -25,7 +25,7 @@ pub struct Stored {
 }
 
 /// Writes the response of `set`.
-pub fn stored(out: &mut Vec<u8>, key: &str, stored: &Stored) {
+pub(crate) fn stored(out: &mut Vec<u8>, key: &str, stored: &Stored) {
     string(out, "{\"success\":true,\"message\":\"Stored\",\"key\":", key);
     outcome(out, stored);
 }

@@ -127,7 +127,7 @@ impl Splitter {
     /// Raises the size limit to `bytes_max` for items that are written as objects, as in an export, where an item may
     /// be a large structure. Bare values, as in `{"key": value}`, keep the limit given to `new`.
     #[must_use]
-    pub fn with_large_items(self, bytes_max: usize) -> Self {
+    pub(crate) fn with_large_items(self, bytes_max: usize) -> Self {
         Self { large_bytes_max: bytes_max, ..self }
     }
 

@@ -15,7 +15,7 @@ use crate::endpoints::cluster::response::{DroppedCopies, NodeShare, Plan, Planne
 
 /// Computes the moves from the layout in `state` to `goal`, which lists each range's nodes with the primary first.
 /// Ranges that were never assigned need no moves.
-pub fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeReports) -> Plan {
+pub(crate) fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeReports) -> Plan {
     let mut tally = Tally { running: transfer::running(reports), ..Tally::default() };
     state.moves_towards(goal).iter().for_each(|planned| tally.add(planned, reports));
     let Tally { moves, handovers, dropped, sent, .. } = tally;
@@ -45,7 +45,7 @@ pub fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeRep
 
 /// Returns the planned nodes of each range. If the stored plan is outdated, it computes the plan that the leader will
 /// propose, which can be slow in a large cluster.
-pub fn goal(state: &ClusterState) -> Vec<Vec<NodeId>> {
+pub(crate) fn goal(state: &ClusterState) -> Vec<Vec<NodeId>> {
     match &state.plan {
         Some(plan) if plan.id >= state.nodes_changed_at => plan.owners.clone(),
         Some(plan) => state.target_without(&plan.absent).owners,

@@ -10,12 +10,12 @@ mod safety;
 mod status;
 mod transfer;
 
-pub use layout_diff::{goal, layout_diff};
-pub use node_report::{Amount, Holdings, NodeReport, NodeReports};
-pub use pace::Paces;
-pub use safety::safety;
-pub use status::ClusterView;
-pub use transfer::{bytes_sent, transfers};
+pub(crate) use layout_diff::{goal, layout_diff};
+pub(crate) use node_report::{Amount, Holdings, NodeReport, NodeReports};
+pub(crate) use pace::Paces;
+pub(crate) use safety::safety;
+pub(crate) use status::ClusterView;
+pub(crate) use transfer::{bytes_sent, transfers};
 
 #[cfg(test)]
 mod tests;

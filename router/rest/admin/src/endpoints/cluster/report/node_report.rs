@@ -9,7 +9,7 @@ use ringhold_model::{
 
 /// An amount of data, in records and bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Amount {
+pub(crate) struct Amount {
     /// The number of records.
     pub keys: u64,
     /// The bytes that these records count against the memory limit.
@@ -18,14 +18,14 @@ pub struct Amount {
 
 impl Amount {
     /// Returns the saturating sum of both amounts.
-    pub fn plus(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         Self { keys: self.keys.saturating_add(other.keys), bytes: self.bytes.saturating_add(other.bytes) }
     }
 }
 
 /// The data that a node holds, its load and its uptime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Holdings {
+pub(crate) struct Holdings {
     /// The number of ranges whose primary is this node.
     pub ranges: u32,
     /// The amount of data in the ranges whose primary is this node.
@@ -50,7 +50,7 @@ impl From<&NodeStats> for Holdings {
 
 /// One node's own report, and the leader's record of its lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeReport {
+pub(crate) struct NodeReport {
     /// The node's data and load, or `None` if it did not respond.
     pub holdings: Option<Holdings>,
     /// The node's fills, takeovers and lease status, or `None` if it did not respond.
@@ -63,7 +63,7 @@ pub struct NodeReport {
 
 /// The reports of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeReports {
+pub(crate) struct NodeReports {
     /// The report of each node.
     pub nodes: BTreeMap<NodeId, NodeReport>,
     /// Whether the leader responded with its list of leases.
@@ -72,37 +72,37 @@ pub struct NodeReports {
 
 impl NodeReports {
     /// Returns whether `node` responded when these reports were collected.
-    pub fn has_answered(&self, node: NodeId) -> bool {
+    pub(crate) fn has_answered(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|report| report.holdings.is_some() || report.progress.is_some())
     }
 
     /// Returns whether `node` holds a lease according to the leader and, if it responded, the node itself. Returns
     /// `None` if the leader did not respond.
-    pub fn holds_lease(&self, node: NodeId) -> Option<bool> {
+    pub(crate) fn holds_lease(&self, node: NodeId) -> Option<bool> {
         let is_refused = self.progress(node).is_some_and(|progress| !progress.has_lease);
         self.has_leader_answered.then(|| !is_refused && self.lease(node).is_some_and(|lease| lease.is_held))
     }
 
     /// Returns whether `node` responded and reports that it holds a lease, so that it serves its primary ranges.
-    pub fn serves(&self, node: NodeId) -> bool {
+    pub(crate) fn serves(&self, node: NodeId) -> bool {
         self.progress(node).is_some_and(|progress| progress.has_lease)
     }
 
     /// Returns whether `node` holds a lease and is not shutting down. If the leader did not respond, any node that
     /// responded is assumed to hold a lease.
-    pub fn stays(&self, node: NodeId) -> bool {
+    pub(crate) fn stays(&self, node: NodeId) -> bool {
         let serves = self.holds_lease(node).unwrap_or_else(|| self.has_answered(node));
         serves && !self.is_stopping(node)
     }
 
     /// Returns whether `node` has told the leader that it is shutting down.
-    pub fn is_stopping(&self, node: NodeId) -> bool {
+    pub(crate) fn is_stopping(&self, node: NodeId) -> bool {
         self.lease(node).is_some_and(|lease| lease.is_stopping)
     }
 
     /// Estimates the data in the `nth` range of `primary` by dividing its total evenly, rounded so that the parts add
     /// up. Returns zero if the node did not respond.
-    pub fn amount_per_range(&self, primary: NodeId, nth: u64) -> Amount {
+    pub(crate) fn amount_per_range(&self, primary: NodeId, nth: u64) -> Amount {
         let holdings = self.nodes.get(&primary).and_then(|report| report.holdings).unwrap_or_default();
         let ranges = u64::from(holdings.ranges.max(1));
         let part = |all: u64| all / ranges + all % ranges * (nth + 1) / ranges - all % ranges * nth / ranges;

@@ -11,12 +11,12 @@ const APART_MAX_MS: u64 = 30_000;
 
 /// The latest progress samples, kept per node so that one missing report does not affect the other nodes' rates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Paces(BTreeMap<NodeId, Pace>);
+pub(crate) struct Paces(BTreeMap<NodeId, Pace>);
 
 impl Paces {
     /// Records the total bytes that each responding node has `sent`, at the monotonic time `now_ms`. Returns their
     /// combined rate in bytes per second, or `None` if no node has a rate yet.
-    pub fn note(&mut self, now_ms: u64, sent: &[(NodeId, u64)]) -> Option<u64> {
+    pub(crate) fn note(&mut self, now_ms: u64, sent: &[(NodeId, u64)]) -> Option<u64> {
         self.0.retain(|node, _| sent.iter().any(|(other, _)| other == node));
         let rates = sent.iter().map(|(node, bytes)| self.0.entry(*node).or_default().note(now_ms, *bytes));
         rates.flatten().reduce(u64::saturating_add)

@@ -9,7 +9,12 @@ use crate::endpoints::cluster::response::SafeToStopResponse;
 
 /// Computes how stopping `node` would affect the ranges and the Raft majority, based on the leader's leases and the
 /// nodes' reports.
-pub fn safety(state: &ClusterState, status: &NodeStatus, reports: &NodeReports, node: NodeId) -> SafeToStopResponse {
+pub(crate) fn safety(
+    state: &ClusterState,
+    status: &NodeStatus,
+    reports: &NodeReports,
+    node: NodeId,
+) -> SafeToStopResponse {
     let progress = reports.nodes.get(&node).and_then(|report| report.progress.as_ref());
     let single_copy_writes = progress.map(|progress| progress.single_copy_writes);
     let mut safety = SafeToStopResponse { node: node.0, single_copy_writes, ..SafeToStopResponse::default() };

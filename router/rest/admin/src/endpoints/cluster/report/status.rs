@@ -17,7 +17,7 @@ use crate::endpoints::cluster::response::{
 
 /// The router's knowledge of the cluster.
 #[derive(Clone, Debug)]
-pub struct ClusterView<'a> {
+pub(crate) struct ClusterView<'a> {
     /// The replicated state.
     pub state: &'a ClusterState,
     /// The Raft status that a node last reported to the router: leader, term, voters and learners.
@@ -48,7 +48,7 @@ impl ClusterView<'_> {
 
 impl ClusterResponse {
     /// Builds the status. Permanently removed nodes are listed by id only.
-    pub fn new(view: &ClusterView<'_>, transfers: ClusterTransfers) -> Self {
+    pub(crate) fn new(view: &ClusterView<'_>, transfers: ClusterTransfers) -> Self {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         let gone = view.state.nodes.iter().filter(|(_, node)| node.state == NodeState::Gone);
         Self {

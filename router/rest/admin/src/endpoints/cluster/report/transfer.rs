@@ -59,7 +59,7 @@ impl Transfer {
 
 /// Summarises the running fills and how much of the data movement in `diff` remains. `seen` is the rate in bytes per
 /// second between recent status requests, if it is known.
-pub fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> ClusterTransfers {
+pub(crate) fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> ClusterTransfers {
     let running = running(reports);
     let bytes_per_s = seen.unwrap_or_else(|| running.iter().map(Transfer::bytes_per_s).sum());
     let mut done = TransfersDone::default();
@@ -84,7 +84,7 @@ pub fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> Clust
 }
 
 /// Returns the total bytes that each responding node has sent in completed and running fills.
-pub fn bytes_sent(reports: &NodeReports) -> Vec<(NodeId, u64)> {
+pub(crate) fn bytes_sent(reports: &NodeReports) -> Vec<(NodeId, u64)> {
     let sent = |(node, report): (&NodeId, &NodeReport)| {
         let progress = report.progress.as_ref()?;
         let running = progress.fills.iter().map(|fill| fill.bytes);
