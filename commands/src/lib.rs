@@ -36,7 +36,7 @@ pub use keyspace::{Expiry, Keyspace, Member, Members, Meta, Prefetch, Put, Value
 pub use memory::MemoryKeyspace;
 pub use reply::{Protocol, Reply, double_text, reply_length};
 pub use scan::{ScanOptions, ScanTarget};
-pub use table::{Args, CommandSpec, FIELD_TTLS_NOT_UPGRADED, Keys, Permission, all, find, find_internal};
+pub use table::{Args, CommandSpec, Keys, Permission, all, find, find_internal};
 pub use time::TimeUnit;
 pub use value::type_name;
 

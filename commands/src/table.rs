@@ -2,12 +2,7 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
-use ringhold_model::FeatureLevel;
-
 use crate::{Blocking, Context, Environment, Error, Keyspace, Reply, TimeUnit, data, events::Naming};
-
-/// The reason for refusing TTLs on hash fields below feature level 4.
-pub const FIELD_TTLS_NOT_UPGRADED: &str = "TTLs on hash fields work when all nodes are upgraded";
 
 /// The arguments of a command, without its name.
 pub type Args<'a> = [&'a [u8]];
@@ -97,7 +92,6 @@ pub struct CommandSpec {
     /// The keys and timeout of a blocking command. The command's function makes one attempt and never waits.
     pub blocking: Option<Blocking>,
     permission: Permission,
-    needs_field_ttls: bool,
     returns_content: Option<fn(&Args<'_>) -> bool>,
     function: Function,
 }
@@ -119,7 +113,6 @@ pub(crate) const fn command(
         moves_data: false,
         blocking: None,
         permission,
-        needs_field_ttls: false,
         returns_content: None,
         function,
     }
@@ -150,16 +143,6 @@ impl CommandSpec {
     /// Sets [`CommandSpec::blocking`].
     pub(crate) const fn waiting(self, blocking: Blocking) -> Self {
         Self { blocking: Some(blocking), ..self }
-    }
-
-    /// Marks a command that reads or changes the TTLs of hash fields.
-    pub(crate) const fn on_field_ttls(self) -> Self {
-        Self { needs_field_ttls: true, ..self }
-    }
-
-    /// Returns the reason why a cluster at this feature level must refuse the command, if it must.
-    pub const fn refusal(&self, level: FeatureLevel) -> Option<&'static str> {
-        if self.needs_field_ttls && level.0 < FeatureLevel::FIELD_TTLS.0 { Some(FIELD_TTLS_NOT_UPGRADED) } else { None }
     }
 
     /// Returns the permission that the command needs with these arguments.

@@ -5,8 +5,6 @@ use std::{fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::FeatureLevel;
-
 /// The kind of change that an event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventKind {
@@ -117,19 +115,6 @@ impl EventNames {
     pub fn then(self, later: Self) -> Self {
         later.iter().fold(self, Self::and)
     }
-
-    /// Returns the closest names that a process at this feature level can decode. Below level 4, the expiry of a hash
-    /// field is a deletion of that field, and a change of its TTL has no name.
-    #[must_use]
-    pub fn for_level(self, level: FeatureLevel) -> Self {
-        let known = |name| match name {
-            _ if level >= FeatureLevel::FIELD_TTLS => Some(name),
-            EventName::HExpired => Some(EventName::HDel),
-            EventName::HExpire | EventName::HPersist => None,
-            _ => Some(name),
-        };
-        self.iter().filter_map(known).fold(Self::default(), Self::and)
-    }
 }
 
 impl From<EventName> for EventNames {
@@ -213,12 +198,5 @@ mod tests {
         assert_eq!(of(&[Set, Del, Set]), [Del, Set]);
         let nine = [Set, Expire, Persist, Del, HSet, HDel, SAdd, SRem, ZAdd];
         assert_eq!(of(&nine), nine[1..]);
-    }
-
-    #[test]
-    fn a_router_of_level_3_gets_no_names_of_field_ttls() {
-        let names = [HSet, HExpire, HPersist, HExpired, Del].into_iter().fold(EventNames::default(), EventNames::and);
-        assert_eq!(names.for_level(FeatureLevel::V3).iter().collect::<Vec<_>>(), [HSet, HDel, Del]);
-        assert_eq!(names.for_level(FeatureLevel::V4), names);
     }
 }

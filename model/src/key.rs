@@ -19,7 +19,6 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 pub const OWN_NAMESPACE: NamespaceId = NamespaceId(0);
 /// The start of the keys in [`OWN_NAMESPACE`] that mark a range's index as complete. They are stored under their range's
 /// lowest hash instead of their own.
-#[doc(hidden)]
 pub const INDEX_MARKER_PREFIX: &str = "index:";
 /// The id used for a namespace that has not been created yet. It never contains items.
 pub const NO_NAMESPACE: NamespaceId = NamespaceId(u64::MAX);
@@ -30,8 +29,6 @@ pub const NAMESPACE_BYTES_MAX: usize = 64;
 pub const NAMESPACES_MAX: usize = 1_000;
 /// The maximum number of tags on one item.
 pub const TAGS_MAX: usize = 128;
-/// The maximum number of tags on one item below [`FeatureLevel::MANY_TAGS`](crate::FeatureLevel::MANY_TAGS).
-pub const BASELINE_TAGS_MAX: usize = 32;
 /// The maximum length of all tags of one item together, in bytes.
 pub const TAGS_TOTAL_BYTES_MAX: usize = 8_000;
 /// The maximum length of a tag, in bytes.

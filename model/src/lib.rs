@@ -12,7 +12,6 @@ pub mod cluster;
 pub mod config;
 pub mod document;
 pub mod events;
-#[doc(hidden)]
 pub mod fail_point;
 pub mod ids;
 pub mod json_text;

@@ -4,7 +4,7 @@
 //! [`Score`]. A whole structure is encoded as the concatenation of its members, in any order. Responses, exports and
 //! replication all use that encoding.
 //!
-//! From feature level 4 on, the members of a hash may be followed by a mark and the [`Deadline`]s of its fields. No
+//! The members of a hash may be followed by a mark and the [`Deadline`]s of its fields. No
 //! member can start with that mark, so a reader that only wants the members stops there.
 
 use serde::{Deserialize, Serialize, Serializer};

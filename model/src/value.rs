@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use self::position::Position;
 use crate::{
-    FeatureLevel,
     config::DataType,
     ids::Version,
     members::{Member, Score},
@@ -50,7 +49,7 @@ pub enum Kind {
     Set,
     /// A Redis sorted set.
     SortedSet,
-    /// A Redis list. Each element is the value of a member whose name is its [`Position`]. Needs feature level 3.
+    /// A Redis list. Each element is the value of a member whose name is its [`Position`].
     Sequence,
 }
 
@@ -90,16 +89,6 @@ impl Kind {
     /// Returns whether this is a hash, set, sorted set or list, whose members can be changed individually.
     pub const fn is_structure(self) -> bool {
         self.structure().is_some()
-    }
-
-    /// Returns the feature level from which nodes and routers can decode this kind. A process at a lower level is sent
-    /// such values converted to JSON.
-    pub const fn level(self) -> FeatureLevel {
-        match self {
-            Self::Sequence => FeatureLevel::LISTS,
-            _ if self.is_json() => FeatureLevel::BASELINE,
-            _ => FeatureLevel::TYPED_VALUES,
-        }
     }
 
     /// Returns the name of this kind of structure, or `None` if it is not a structure.

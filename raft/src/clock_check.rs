@@ -32,7 +32,7 @@ enum Verdict {
     Agreed(u64),
     /// The clocks differ without a majority. Unless this is final, a node that did not respond could still decide.
     Tie { is_final: bool },
-    /// Too few nodes told their time, because the others are down or run an older release.
+    /// Too few nodes told their time, because the others are down.
     Unknown,
 }
 

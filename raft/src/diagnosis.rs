@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use parking_lot::Mutex;
 use ringhold_rpc::{names, tls::connection_warnings};
 
-use crate::bootstrap::{Responses, Wait};
+use crate::{
+    bootstrap::{Responses, Wait},
+    level_floor::RefusedPeers,
+};
 
 /// The latest reasons why this node is not in its configured cluster. Each field is replaced as a whole.
 #[derive(Default)]
@@ -21,6 +24,8 @@ pub(crate) struct Diagnosis {
     pub(crate) mismatches: Mutex<BTreeMap<String, String>>,
     /// The warnings about other nodes, while this node is the leader. Written by the leader's routine loop.
     pub(crate) leader_warnings: Mutex<Vec<String>>,
+    /// The peers whose release is too old. Written by the handshakes.
+    pub(crate) refused_peers: RefusedPeers,
 }
 
 impl Diagnosis {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use ringhold_model::{FeatureLevel, NodeId, wire::Method};
+use ringhold_model::{NodeId, wire::Method};
 use ringhold_rpc::Deadline;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             shared.pace.next(INTERVAL).await;
             let report = *shared.disks.own.lock();
             let is_of_concern = [std::mem::replace(&mut previous, report), report] != [DiskReport::default(); 2];
-            if is_of_concern && shared.view.state().level >= FeatureLevel::DISK_REPORTS {
+            if is_of_concern {
                 send(&shared, report).await;
             }
         }

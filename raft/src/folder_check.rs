@@ -11,12 +11,12 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{ClusterState, Command, NodeState, Rejection},
     fail_point::FailPoint,
     wire::Method,
 };
-use ringhold_rpc::{CallError, Deadline};
+use ringhold_rpc::Deadline;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 
@@ -108,12 +108,10 @@ pub(crate) async fn run(shared: &Arc<Shared>, node: NodeId, timeout: Duration) -
         );
         return Err(ProposeError::NoLeader);
     }
-    // Every release applies this command, which changes nothing. It makes this node's state current, and keeps a log that has
+    // This command changes nothing. It makes this node's state current, and keeps a log that has
     // gone backwards from recording a token that the current folder would lack.
     commit(shared, node, Command::Promote { changes: Vec::new() }, timeout).await?;
-    if shared.view.state().level >= FeatureLevel::START_TOKENS {
-        commit(shared, node, Command::NoteStart { node, birth: me.birth, starts: me.starts.clone() }, timeout).await?;
-    }
+    commit(shared, node, Command::NoteStart { node, birth: me.birth, starts: me.starts.clone() }, timeout).await?;
     check.pass(shared.view.state().nodes.get(&node).map_or(0, |known| known.boot))
 }
 
@@ -131,8 +129,7 @@ pub(crate) async fn may_store_entries(shared: &Shared, vote: &Vote) -> bool {
         let leader = shared.control_channel(NodeId(vote.leader_id().node_id)).ok_or(())?;
         match leader.call_typed(Method::CheckTokens, &me.starts, Deadline::after(CALL_MAX)).await {
             Ok(true) => check.outdated.cancel(),
-            // A leader of an older release cannot tell.
-            Ok(false) | Err(CallError::Fault(_)) => {}
+            Ok(false) => {}
             Err(_) => return Err(()),
         }
         Ok(())

@@ -90,7 +90,6 @@ impl Handle {
 
     /// Returns whether the periodic loops have slowed down. A follower can be idle while it hears its leader, and the
     /// leader while all nodes renew their leases.
-    #[doc(hidden)]
     pub fn is_idle(&self) -> bool {
         self.shared.pace.is_idle()
     }
@@ -182,26 +181,22 @@ impl Handle {
     }
 
     /// Reports that the protected rows are incomplete, so that the node leaves its ranges to intact members (rule R9).
-    #[doc(hidden)]
     pub fn doubt_rows(&self, has_outdated_store: bool) {
         self.shared.has_outdated_store.store(has_outdated_store, Relaxed);
         self.shared.doubts_rows.store(true, Relaxed);
     }
 
     /// Reports whether a store on this node's disk takes no writes. The leader may then take the node's lease (rule R6).
-    #[doc(hidden)]
     pub fn set_disk_sick(&self, is_sick: bool) {
         self.shared.disks.own.lock().is_sick = is_sick;
     }
 
     /// Reports whether the disk of the data folder is full.
-    #[doc(hidden)]
     pub fn set_disk_full(&self, is_full: bool) {
         self.shared.disks.own.lock().is_full = is_full;
     }
 
     /// Reports for how many further ranges this node's disk has room. `None` means that it is no limit.
-    #[doc(hidden)]
     pub fn set_disk_room(&self, further_ranges: Option<u32>) {
         self.shared.disks.own.lock().further_ranges = further_ranges;
     }
@@ -213,7 +208,8 @@ impl Handle {
 
     /// Returns the reason why this node delays its start, if it does.
     pub fn start_obstacle(&self) -> Option<String> {
-        self.shared.start_obstacle.lock().clone().filter(|_| self.incarnation().is_none())
+        let obstacle = self.state().upgrade_obstacle().or_else(|| self.shared.start_obstacle.lock().clone());
+        obstacle.filter(|_| self.incarnation().is_none())
     }
 
     /// Adds the nodes of a saved state to the peers that [`Node::announce`](crate::Node::announce) calls.
@@ -233,7 +229,7 @@ impl Handle {
     }
 
     /// Makes the cluster refuse all copies of the data folder that were taken before this call (rule C8). Returns false
-    /// if that is not recorded by the deadline, or the feature level does not allow it yet.
+    /// if that is not recorded by the deadline.
     pub async fn renew_token(&self, deadline: Deadline) -> bool {
         token_renewal::renew(&self.shared, deadline).await
     }
@@ -249,14 +245,14 @@ impl Handle {
     }
 
     /// Returns a warning while this node keeps rows of ranges whose members are late.
-    #[doc(hidden)]
     pub fn standby_warning(&self) -> Option<String> {
         crate::stored_rows::describe_standby(&self.state(), self.incarnation().and(self.node_id())?)
     }
 
-    /// Returns the leader's warnings about other nodes. Only the leader has any.
-    pub fn leader_warnings(&self) -> Vec<String> {
-        self.shared.diagnosis.leader_warnings.lock().clone()
+    /// Returns the warnings about peers whose release is too old and, while this node is the leader, about other nodes.
+    pub fn peer_warnings(&self) -> Vec<String> {
+        let diagnosis = &self.shared.diagnosis;
+        [diagnosis.refused_peers.warnings(), diagnosis.leader_warnings.lock().clone()].concat()
     }
 
     /// Returns the results of this node's probes of the other members.
@@ -288,19 +284,16 @@ impl Handle {
     }
 
     /// Records the Unix time at which this node was told to stop. Peers can ask for it, but the leader does not act on it.
-    #[doc(hidden)]
     pub fn record_stop_signal(&self, at_ms: u64) {
         self.shared.stop_signal_ms.get_or_init(|| at_ms);
     }
 
     /// Returns whether this node was told to stop.
-    #[doc(hidden)]
     pub fn has_stop_signal(&self) -> bool {
         self.shared.stop_signal_ms.get().is_some()
     }
 
     /// Returns the nodes that some router has just failed to reach.
-    #[doc(hidden)]
     pub fn unreached_by_routers(&self) -> BTreeSet<NodeId> {
         self.shared.routers.lock().unreached(self.node_id(), now_ms())
     }
@@ -322,7 +315,6 @@ impl Handle {
     }
 
     /// Returns whether the voters are changing, or are about to change given the leader's list of `leases`.
-    #[doc(hidden)]
     pub fn are_votes_moving(&self, leases: &LeasesReply) -> bool {
         leader::are_votes_moving(&self.shared, leases)
     }
@@ -344,7 +336,6 @@ impl Handle {
     ///
     /// # Errors
     /// The folder is in use, or cannot be written.
-    #[doc(hidden)]
     pub fn prepare_to_rejoin(&self, folder: &Path) -> Result<Option<PathBuf>, IdentityError> {
         rejoin::Note::of(&self.shared).map(|note| note.set_aside(folder)).transpose()
     }

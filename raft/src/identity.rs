@@ -29,7 +29,7 @@ pub(crate) struct Identity {
     pub(crate) standing: Standing,
     /// The clusters that this node consented to and then abandoned. Their consent requests are refused from then on.
     pub(crate) refused: Vec<ClusterId>,
-    /// The file stores this after the other fields, where releases before 0.4.0 ignore it. Their files lack it.
+    /// The file stores this after the other fields.
     #[serde(skip)]
     pub(crate) lineage: Lineage,
 }
@@ -162,7 +162,7 @@ impl Identity {
         match fs::read(&path) {
             Ok(bytes) => sealed::open(CHECKSUM_TAG, "identity", &bytes)
                 .map(|(identity, lineage)| Self { lineage, ..identity })
-                .or_else(|_| sealed::open(CHECKSUM_TAG, "identity", &bytes))
+                .or_else(|_| crate::migrations::open_identity(CHECKSUM_TAG, &bytes))
                 .map(Some)
                 .map_err(|error| match error.is_newer {
                     true => IdentityError::Io { path, source: io::Error::other(sealed::NEWER_RELEASE) },

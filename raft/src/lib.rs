@@ -22,7 +22,6 @@
 
 mod agreed_time;
 mod announce;
-#[doc(hidden)]
 pub mod any_bytes;
 mod book;
 mod bootstrap;
@@ -44,8 +43,10 @@ mod launch;
 mod leader;
 pub mod lease;
 mod leasing;
+mod level_floor;
 mod lifecycle;
 mod listen;
+mod migrations;
 mod network;
 mod node;
 mod old_releases;
@@ -60,7 +61,6 @@ mod runtime;
 mod sealed;
 mod service;
 mod shared;
-#[doc(hidden)]
 pub mod simulated;
 mod snapshot;
 mod start;
@@ -78,7 +78,6 @@ pub use folder::set_aside;
 pub use handle::{Handle, ProposeError};
 pub use identity::IdentityError;
 /// The leader's decision logic, exported for simulations that have their own clock and network.
-#[doc(hidden)]
 pub use leader::{Duties, Facts, Handovers, urgent};
 pub use leasing::{Lease, LeaseSwitch};
 pub use node::{Node, NodeThread};

@@ -22,9 +22,10 @@ use crate::{
     folder_check::OUTDATED,
     identity::{Identity, IdentityError, Standing},
     launch::launch,
+    level_floor,
+    migrations::undo_interrupted_install,
     options::Formation,
     propose::propose_through,
-    recovery::undo_interrupted_install,
     shared::{Me, Shared},
     snapshot::Snapshots,
     state_machine::StateMachine,
@@ -205,6 +206,14 @@ impl Lifecycle {
     }
 
     async fn register(&mut self, cluster: ClusterId, through: &[String]) -> Result<(), RunError> {
+        let asking = level_floor::join_obstacle(&self.shared, through);
+        let Some(obstacle) = self.shared.cancel.run_until_cancelled(asking).await else { return Ok(()) };
+        if let Some(obstacle) = obstacle {
+            if self.shared.diagnosis.obstacle.lock().replace(obstacle.clone()).as_ref() != Some(&obstacle) {
+                tracing::warn!("this node does not join: {obstacle}");
+            }
+            return Ok(());
+        }
         if self.identity.standing.node().is_some() && !self.abandon_cluster(Standing::Pristine).await? {
             return Ok(());
         }

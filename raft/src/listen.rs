@@ -70,11 +70,14 @@ pub(crate) async fn serve(
 
 async fn connection(stream: TcpStream, shared: &Arc<Shared>, sink: Sink, tls: Option<Arc<Tls>>) -> io::Result<()> {
     configure_socket(&stream)?;
-    let deadline = Deadline::after(HELLO_MAX);
+    let (host, deadline) = (stream.peer_addr()?.ip(), Deadline::after(HELLO_MAX));
     let introduced = async {
         let (stream, peer) = timeout_at(deadline.instant(), greet(stream, tls.as_deref())).await??;
         let has_capacity = || sink.as_ref().map(|sink| sink.capacity() > 0);
-        let me = |hello: &Hello| welcome(shared, hello, &peer, has_capacity());
+        let me = |hello: &Hello| {
+            shared.diagnosis.refused_peers.note(host, hello.level);
+            welcome(shared, hello, &peer, has_capacity())
+        };
         let (stream, hello) = accept_hello(stream, me, deadline).await?;
         Ok::<_, io::Error>((stream, hello, peer.role))
     };

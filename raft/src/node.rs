@@ -23,6 +23,7 @@ use crate::{
     identity::Identity,
     idle, leader,
     leasing::{self, Leasing},
+    level_floor,
     lifecycle::Lifecycle,
     listen::{self, Sink},
     options::{Formation, Listen, Options},
@@ -132,6 +133,7 @@ impl Node {
         tasks.spawn(probing::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));
         tasks.spawn(election::tenure::run(Arc::clone(&shared)));
+        tasks.spawn(level_floor::run(Arc::clone(&shared)));
         tasks.spawn(leader::keep_members(Arc::clone(&shared)));
         tasks.spawn(leader::do_duties(Arc::clone(&shared)));
         tasks.spawn(leader::do_urgent(Arc::clone(&shared)));

@@ -1,9 +1,9 @@
 //! Keeps out the nodes whose release is below the cluster's feature level, as after a late rollback.
 //!
-//! Older releases do not check the level, so the others refuse such a node's start, lease requests and candidacy. They
-//! also send it no heartbeats. It then reports no leader, and routers do not rely on its state, which may be stuck.
+//! The others refuse such a node's start, lease requests and candidacy. They also send it no heartbeats. It then reports no
+//! leader, and routers do not rely on its state, which may be stuck.
 //!
-//! Such a node runs only on a folder without [tokens](crate::token_renewal::record_missing_token), such as an empty one.
+//! Such a node runs only on an empty folder, because it cannot read the log of any other.
 
 use std::collections::BTreeMap;
 
@@ -41,8 +41,8 @@ impl OldReleases {
 impl Shared {
     /// Returns whether a caller at this feature level is refused a call with which it would lead or serve.
     pub(crate) fn refuses_call(&self, method: Method, level: FeatureLevel) -> bool {
-        use Method::{PreVote, RaftSnapshot, RaftVote, Renew, RenewLease};
-        matches!(method, PreVote | RaftVote | RaftSnapshot | Renew | RenewLease) && level < self.view.state().level
+        use Method::{PreVote, RaftSnapshot, RaftVote, RenewLease};
+        matches!(method, PreVote | RaftVote | RaftSnapshot | RenewLease) && level < self.view.state().level
     }
 
     /// Returns whether a leader at this feature level is ignored. Once it has a successor, openraft may respond, so that

@@ -40,11 +40,6 @@ pub(crate) struct Presence {
 }
 
 impl Presence {
-    /// Assumes that all other nodes are serving.
-    pub(crate) fn all_but(me: NodeId, state: &ClusterState) -> Self {
-        Self { serving: state.nodes.keys().copied().filter(|node| *node != me).collect(), ..Self::default() }
-    }
-
     /// Returns whether a member has the range in memory.
     pub(crate) fn is_served(&self, record: &RangeRecord) -> bool {
         record.in_sync.iter().any(|member| self.serving.contains(&member.node))

@@ -200,7 +200,9 @@ async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Dead
         return wait_for_outcome(shared, proposal.request, deadline).await;
     }
     if !wait_for_level(shared, proposal.command.level(), deadline).await {
-        return Some(Ok((shared.view.state().applied, Err(Rejection::NeedsUpgrade))));
+        // Below the oldest level, this leader is about to raise the level or to step down.
+        let state = shared.view.state();
+        return (state.level >= FeatureLevel::OLDEST).then(|| Ok((state.applied, Err(Rejection::NeedsUpgrade))));
     }
     if proposal.command.is_optional() && shared.disks.are_full(&shared.published_status().status.voters) {
         // An earlier leader may have applied it.

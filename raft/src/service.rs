@@ -16,7 +16,7 @@ use ringhold_model::{
     wire::{
         self, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply, ConsentRequest,
         Fault, HistoryReply, HistoryRequest, LeaderSilenceReply, LeaderSilenceRequest, LeaseRequest, LeasesReply,
-        Method, PreVoteReply, ProposeReply, ProposeRequest, RenewRequest, WatchReply, WatchRequest,
+        Method, PreVoteReply, ProposeReply, ProposeRequest, WatchReply, WatchRequest,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, Hello, Service, not_for_routers, tls::Role};
@@ -99,11 +99,7 @@ impl Service for Control {
             Method::Consent => later(&body, async move |request| consent(&shared, request).await),
             Method::Propose => {
                 let (caller, level) = (self.caller, call.hello.level);
-                later(&body, async move |request| {
-                    let ProposeReply { index, outcome } = forwarded(&shared, caller, level, request, deadline).await?;
-                    let outcome = outcome.map(|reply| reply.for_level(level));
-                    Ok(ProposeReply { index, outcome: outcome.map_err(|fault| fault.for_level(level).into_owned()) })
-                })
+                later(&body, async move |request| forwarded(&shared, caller, level, request, deadline).await)
             }
             Method::Watch => {
                 let level = call.hello.level;
@@ -112,18 +108,13 @@ impl Service for Control {
                     reply.for_level(level).map_err(|_| Fault::Malformed)
                 })
             }
-            Method::Renew => self.renew::<RenewRequest>(call.hello, &body),
-            Method::RenewLease => self.renew::<LeaseRequest>(call.hello, &body),
+            Method::RenewLease => self.renew(call.hello, &body),
             Method::LeaderSilence => self.leader_silence(call.hello, &body),
             Method::Leases => Handled::later(async move { encode(&leases(&shared).await?) }),
             Method::Barrier => later(&body, async move |request| barrier(&shared, request, deadline).await),
             Method::Audit => later(&body, async move |request| audit(&shared, request, deadline).await),
-            Method::Revisions => {
-                let level = call.hello.level;
-                later(&body, async move |request| {
-                    history(&shared, request, deadline).await.map(|page| page.for_level(level))
-                })
-            }
+            Method::Revisions => later(&body, async move |request| history(&shared, request, deadline).await),
+            Method::ProveRelease => Handled::later(async { encode(&()) }),
             Method::JoinObstacle => Handled::later(async move { encode(&shared.join_obstacle()) }),
             _ => Handled::Failed(Fault::Malformed),
         }
@@ -207,8 +198,8 @@ impl Control {
     }
 
     /// Handles a lease request. A node may request a lease only for itself.
-    fn renew<Req: DeserializeOwned + Into<LeaseRequest>>(&self, hello: &Hello, body: &[u8]) -> Handled {
-        let Ok(request) = wire::decode::<Req>(body).map(Into::into) else { return Handled::Failed(Fault::Malformed) };
+    fn renew(&self, hello: &Hello, body: &[u8]) -> Handled {
+        let Ok(request) = wire::decode::<LeaseRequest>(body) else { return Handled::Failed(Fault::Malformed) };
         if !is_addressed_to(hello, &self.shared.me()) || hello.from != Some(request.renewal.node) {
             return Handled::Failed(Fault::WrongPeer);
         }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{Command, Rejection, ValueKeys},
 };
 use ringhold_rpc::Deadline;
@@ -15,6 +15,7 @@ use crate::{
     borrow::fetch_state,
     cache_settings, clock_check, folder_check,
     handle::ProposeError,
+    level_floor,
     propose::propose_own,
     shared::{Me, Shared},
     stored_rows::{self, RowsGate},
@@ -25,10 +26,11 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(2);
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Proposes the start until it is applied locally, and reports the node's encryption keys. Returns the node's id if
+/// Proposes the start until it is applied locally. Returns the node's id if
 /// the cluster has removed the node or does not know it, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     let (mut last_logged, mut rows, mut clock_wait_ends) = (None, RowsGate::default(), None);
+    let mut is_floor_logged = false;
     while shared.incarnation().is_none() {
         tokio::select! {
             () = shared.cancel.cancelled() => return None,
@@ -36,6 +38,11 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         }
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
+        if shared.cancel.run_until_cancelled(level_floor::allows_start(&shared, &mut is_floor_logged)).await
+            != Some(true)
+        {
+            continue;
+        }
         rows.is_rejected = last_logged.is_some();
         match propose_start(&shared, node, &mut rows, &mut clock_wait_ends).await {
             Ok(()) | Err(ProposeError::Rejected(Rejection::NotFormed)) => {}
@@ -66,20 +73,6 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
             Err(error) => tracing::debug!(%error, "this node's start is not applied yet"),
         }
     }
-    let node = shared.me().node?;
-    let mut states = shared.view.subscribe();
-    while !are_keys_reported(&shared, node) && !shared.cancel.is_cancelled() {
-        tokio::select! {
-            () = shared.cancel.cancelled() => {}
-            // `wait_for` returns a guard that locks the state. The async block drops that guard, so that the lock is
-            // not held while the keys are reported.
-            true = async { states.wait_for(|state| state.level >= FeatureLevel::SEALED_VALUES).await.is_ok() } => {
-                if !report_keys(&shared, node).await {
-                    tokio::time::sleep(PAUSE).await;
-                }
-            }
-        }
-    }
     None
 }
 
@@ -91,12 +84,7 @@ async fn propose_start(
     clock_wait_ends: &mut Option<Deadline>,
 ) -> Result<(), ProposeError> {
     folder_check::run(shared, node, ATTEMPT_MAX).await?;
-    // Releases below feature level 1 cannot read the report of keys, so the report is postponed until all nodes are
-    // upgraded. Nothing is encrypted until then.
-    let state = shared.view.state();
-    let is_mixed =
-        state.level < FeatureLevel::SEALED_VALUES && state.nodes.values().any(|node| node.incarnation.is_some());
-    if !is_mixed && !report_keys(shared, node).await {
+    if !report_keys(shared, node).await {
         return Ok(());
     }
     // The settings come before the start, so that this process never serves under those that it was to replace.

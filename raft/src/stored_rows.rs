@@ -1,17 +1,16 @@
 //! Keeps the start of a restarted node from losing the rows on its disks (rule C10, decision 41).
 //!
-//! A node with intact rows becomes a standby of the ranges that nobody serves. One with doubtful rows, or in a cluster below
-//! that feature's level, delays its start instead.
+//! A node with intact rows becomes a standby of the ranges that nobody serves. One with doubtful rows delays its start instead.
 
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use ringhold_model::{
-    FeatureLevel, NodeId, RangeId,
+    NodeId, RangeId,
     cluster::{ClusterState, Command, Maintenance, NodeState, RangeRecord, SavedRanges},
     fail_point::FailPoint,
     wire::{Fault, Method},
 };
-use ringhold_rpc::{CallError, Deadline};
+use ringhold_rpc::Deadline;
 
 use crate::{
     leasing::now_ms,
@@ -69,7 +68,7 @@ impl RowsGate {
             }
             return false;
         }
-        if state.level < FeatureLevel::LATE_MEMBERS || FailPoint::LeaveToAbsentMembers.is_set() {
+        if FailPoint::LeaveToAbsentMembers.is_set() {
             return true;
         }
         let mut awaited: BTreeSet<_> =
@@ -77,7 +76,7 @@ impl RowsGate {
         let late = late_members(&state, me);
         // A standby that has begun to doubt its rows may still have the only ones, so it keeps them once its wait has ended.
         let vouches = !shared.doubts_rows.load(Relaxed) || (!late.is_empty() && self.can_restore);
-        if state.level >= FeatureLevel::STANDBYS && vouches {
+        if vouches {
             self.stands_by_unless = (!needed.is_empty()).then(|| presence.serving.into_iter().collect());
             return awaited.is_empty() || is_settled;
         }
@@ -113,11 +112,7 @@ impl RowsGate {
         if leader == me {
             return presence(shared, me, request).ok();
         }
-        match shared.control_channel(leader)?.call_typed(Method::Presence, &request, Deadline::after(CALL_MAX)).await {
-            // A leader of an older release cannot tell, and a rolling upgrade must go on.
-            Err(CallError::Fault(Fault::Unsupported(_))) => Some(Presence::all_but(me, &shared.view.state())),
-            response => response.ok(),
-        }
+        shared.control_channel(leader)?.call_typed(Method::Presence, &request, Deadline::after(CALL_MAX)).await.ok()
     }
 }
 

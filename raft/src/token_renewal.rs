@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use ringhold_model::{FeatureLevel, cluster::Command};
+use ringhold_model::cluster::Command;
 use ringhold_rpc::Deadline;
 use tokio::{
     sync::{Notify, watch},
@@ -52,7 +52,7 @@ impl TokenRenewals {
 /// Renews the token in the folder and then in the log. Returns false if the caller should try again later.
 pub(crate) async fn renew(shared: &Shared, deadline: Deadline) -> bool {
     let (renewals, me) = (&shared.token_renewals, shared.me());
-    let Some(node) = me.node.filter(|_| can_renew(shared)) else { return false };
+    let Some(node) = me.node.filter(|_| shared.incarnation().is_some()) else { return false };
     let (number, mut stored) = (renewals.wanted.fetch_add(1, SeqCst) + 1, renewals.stored.subscribe());
     renewals.due.notify_one();
     let storing = timeout_at(deadline.instant(), async { stored.wait_for(|stored| *stored >= number).await.is_ok() });
@@ -64,34 +64,18 @@ pub(crate) async fn renew(shared: &Shared, deadline: Deadline) -> bool {
     matches!(shared.submit(shared.name(command), deadline).await, Ok(_) | Err(ProposeError::Rejected(_)))
 }
 
-/// Records the token of a first start, or of a start below the feature level of tokens, as soon as the level allows it.
-/// Records it again whenever a change of configuration erases it, as happens below [`FeatureLevel::LASTING_START_TOKENS`].
-///
-/// Releases before 0.4.0 do not check the cluster's level. But they cannot decode this entry, nor a snapshot with a
-/// token, so they exit instead of electing each other after a rollback.
+/// Records the token of a first start, which the check of the folder skips.
 pub(crate) async fn record_missing_token(shared: Arc<Shared>) {
     let mut states = shared.view.subscribe();
     let recording = async {
-        while !can_renew(&shared) {
+        while shared.incarnation().is_none() {
             // The wait cannot fail, because `shared` holds the sender.
             drop(states.changed().await);
         }
-        let (node, boot, mut own) = (shared.me().node, shared.me().boot, shared.view.subscribe_own());
-        loop {
-            let (recorded, barrier_at) = {
-                let state = own.borrow();
-                (node.and_then(|node| Some(state.starts.get(&node)?.boot)), state.barrier_at)
-            };
-            while recorded != Some(boot) && !renew(&shared, Deadline::after(ATTEMPT_MAX)).await {
-                sleep(PAUSE).await;
-            }
-            // Every change of configuration is a barrier.
-            drop(own.wait_for(|state| state.barrier_at > barrier_at).await);
+        let recorded = shared.me().node.and_then(|node| Some(shared.view.own_state().starts.get(&node)?.boot));
+        while recorded != Some(shared.me().boot) && !renew(&shared, Deadline::after(ATTEMPT_MAX)).await {
+            sleep(PAUSE).await;
         }
     };
     shared.cancel.run_until_cancelled(recording).await;
-}
-
-fn can_renew(shared: &Shared) -> bool {
-    shared.view.state().level >= FeatureLevel::START_TOKENS && shared.incarnation().is_some()
 }

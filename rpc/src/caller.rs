@@ -127,7 +127,6 @@ impl Caller {
     }
 
     /// Like [`Caller::start_spliced`], for a call that waits for a full link in its tenant's queue.
-    #[doc(hidden)]
     pub fn start_queued(
         &self,
         (method, queueing): (Method, Queueing),
@@ -159,7 +158,6 @@ impl Caller {
     }
 
     /// Moves the connection's task to another runtime, without interrupting any call.
-    #[doc(hidden)]
     pub fn move_to(&self, runtime: &Handle) {
         self.0.link.placement.move_to(runtime);
     }

@@ -36,7 +36,6 @@ pub fn thread_cpu_time() -> Duration {
 ///
 /// It reads a clock only once per 5 ms of work. So a longer stall is deducted from the work that it hit, and a shorter one
 /// from the work that follows.
-#[doc(hidden)]
 #[inline]
 pub fn cpu_part_ns(wall_ns: u64) -> u64 {
     thread_local!(static STALLS: Stalls = const { Stalls::new() });

@@ -8,16 +8,13 @@
 //! ```
 //!
 //! - A request with timeout 0 is not executed.
-//! - If such a request has the id of a long-running call, or of one that waits for a full link, it cancels that call. A
-//!   peer that cannot cancel calls rejects it like any expired request.
+//! - If such a request has the id of a long-running call, or of one that waits for a full link, it cancels that call.
 //! - Method 0 is a liveness probe, which gets an empty response at once.
-//! - If the method's highest bit is set, the body begins with a trace context. Only peers with feature level 1 or
-//!   higher understand that.
+//! - If the method's highest bit is set, the body begins with a trace context.
 //! - A goodbye (call id 0) asks the caller to send no more requests on this connection, and to close it.
 //! - "Delayed" is a notice that precedes a call's response: the server is working, but this call waits for its turn or
-//!   is expensive. Only callers with feature level 4 or higher get it.
-//! - A receipt confirms that more bytes of a request have been read, which is still incomplete. Only callers with feature
-//!   level 6 or higher get it.
+//!   is expensive.
+//! - A receipt confirms that more bytes of a request have been read, which is still incomplete.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use ringhold_model::wire::{Fault, Method};

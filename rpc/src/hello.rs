@@ -30,8 +30,7 @@ const WELCOME_BYTES: usize = 28;
 const ACCEPTED: u8 = 0;
 const FIRST_ID: u8 = 1;
 const SECOND_ID: u8 = 2;
-/// The bit position of the caller's feature level in the flags byte. Releases without feature levels send zeros in
-/// those bits, and do not read them.
+/// The bit position of the caller's feature level in the flags byte.
 const LEVEL_SHIFT: u32 = 2;
 
 /// The caller's handshake message.
@@ -61,7 +60,7 @@ pub struct Welcome {
 /// The reason why a connection is refused in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
-    /// The peer speaks another version of the protocol.
+    /// The peer speaks another version of the protocol, or its release is too old. An old release can decode no other reason.
     #[error("the peer speaks another version of the protocol")]
     WrongVersion,
     /// The peer belongs to another cluster.
@@ -84,8 +83,12 @@ pub enum Refusal {
 }
 
 impl Welcome {
-    /// Checks that this server's cluster and node id match those that `hello` asks for. Both sides make this check.
+    /// Checks that this server's cluster and node id match those that `hello` asks for, and that the caller's release is
+    /// recent enough. Both sides make this check.
     pub fn check(&self, hello: &Hello) -> Result<(), Refusal> {
+        if hello.level < FeatureLevel::OLDEST {
+            return Err(Refusal::WrongVersion);
+        }
         let unknown = ClusterId::default();
         if hello.cluster != unknown && self.cluster != unknown && hello.cluster != self.cluster {
             return Err(Refusal::WrongCluster);
@@ -310,6 +313,13 @@ mod tests {
         let welcome = Welcome { cluster: ClusterId(0), node: None };
         assert_eq!(welcome.check(&HELLO), Err(Refusal::WrongNode));
         assert_eq!(welcome.check(&Hello { target: None, ..HELLO }), Ok(()));
+    }
+
+    #[test]
+    fn only_the_previous_release_and_later_ones_are_accepted() {
+        let welcome = Welcome { cluster: ClusterId(7), node: HELLO.target };
+        assert_eq!(welcome.check(&Hello { level: FeatureLevel(6), ..HELLO }), Err(Refusal::WrongVersion));
+        assert_eq!(welcome.check(&Hello { level: FeatureLevel(7), ..HELLO }), Ok(()));
     }
 
     proptest! {

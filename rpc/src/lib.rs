@@ -39,7 +39,6 @@ pub mod memory;
 pub mod metrics;
 pub mod names;
 mod opening;
-#[doc(hidden)]
 pub mod overload;
 mod pace;
 mod pipe;
@@ -69,7 +68,6 @@ pub use lock::Lock;
 pub use opening::Opening;
 pub use overload::SMALL_REQUEST_BYTES;
 pub use pace::Pace;
-#[doc(hidden)]
 pub use placement::Placement;
 pub use pool::{Callers, CallersOptions};
 pub use probes::Probes;

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use ringhold_model::{
     NodeId,
-    wire::{Fault, LinkReport, Method, RouterReach},
+    wire::{LinkReport, Method, RouterReach},
 };
 use tokio::time::Instant;
 
@@ -102,8 +102,7 @@ impl Probes {
         let before = history.responses_at_timeout.unwrap_or(responses);
         history.responses_at_timeout = (outcome == Err(CallError::TimedOut)).then(|| caller.responses());
         let is_late = history.responses_at_timeout.is_some_and(|after| after > before);
-        // An older node's rejection is a response too.
-        history.is_reached = is_late || matches!(outcome, Ok(_) | Err(CallError::Fault(Fault::Unsupported(_))));
+        history.is_reached = is_late || outcome.is_ok();
         if history.is_reached {
             history.responded_at = Some(Instant::now());
             history.round_trips.truncate(SAMPLES - 1);

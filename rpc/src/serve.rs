@@ -22,19 +22,12 @@ pub trait Service: Send + Sync + 'static {
     /// is only a hint: a call may be previewed twice, or never be handled.
     fn prefetch(&self, _calls: &mut dyn Iterator<Item = (Method, &[u8])>) {}
 
-    /// Returns whether a call may fail with `Overloaded` if it has waited too long because earlier responses fill the link.
-    fn may_shed(&self, _method: Method, _body: &[u8]) -> bool {
-        false
-    }
-
     /// Returns how a call waits while earlier responses fill the link.
-    #[doc(hidden)]
-    fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
-        Queueing { may_shed: self.may_shed(method, body), ..Queueing::INTERNAL }
+    fn queueing(&self, _method: Method, _body: &[u8]) -> Queueing {
+        Queueing::INTERNAL
     }
 
     /// Learns that a call was shed in that queue.
-    #[doc(hidden)]
     fn note_shed(&self, _method: Method, _body: &[u8]) {}
 }
 
@@ -116,10 +109,6 @@ impl Service for ForRouters {
 
     fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
         self.0.prefetch(calls);
-    }
-
-    fn may_shed(&self, method: Method, body: &[u8]) -> bool {
-        self.0.may_shed(method, body)
     }
 
     fn queueing(&self, method: Method, body: &[u8]) -> Queueing {

@@ -10,10 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Fault, Method, encode_onto},
-};
+use ringhold_model::wire::{Fault, Method, encode_onto};
 use tokio::{runtime::Handle, task::yield_now, time::Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -301,7 +298,6 @@ impl<S: Stream> Session<S> {
         }
         if let Some(id) = frame::peek_id(self.pipe.inbox())
             && now >= self.next_receipt
-            && self.hello.level >= FeatureLevel::RECEIPTS
         {
             self.next_receipt = now + RECEIPT_INTERVAL;
             self.notify(id, Status::Receipt)?;
@@ -365,7 +361,7 @@ impl<S: Stream> Session<S> {
             }
             Handled::Delayed(reply) => {
                 self.deferred.add(id, deadline, reply, method.may_take_long());
-                if self.hello.level >= FeatureLevel::DELAY_NOTICES { self.notify(id, Status::Delayed) } else { Ok(()) }
+                self.notify(id, Status::Delayed)
             }
         }
     }
@@ -381,7 +377,7 @@ impl<S: Stream> Session<S> {
     fn fail(&mut self, id: u64, fault: &Fault) -> io::Result<()> {
         let outbox = self.pipe.outbox();
         let start = frame::begin_response(outbox, id, Status::Fault);
-        encode_onto(&*fault.for_level(self.hello.level), outbox).map_err(io::Error::other)?;
+        encode_onto(fault, outbox).map_err(io::Error::other)?;
         frame::finish(outbox, start).map_err(protocol_error)
     }
 

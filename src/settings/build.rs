@@ -184,7 +184,7 @@ fn node(
         join,
         rejoins,
         feature_level: reader.optional("RINGHOLD_FEATURE_LEVEL", |text| {
-            u8::try_from(small(text)?).ok().filter(|level| *level > 0).map(FeatureLevel)
+            u8::try_from(small(text)?).ok().map(FeatureLevel).filter(|level| *level >= FeatureLevel::OLDEST)
         }),
         persists: reader.boolean("RINGHOLD_PERSIST"),
         stop_timeout: Duration::from_secs(reader.seconds("RINGHOLD_STOP_TIMEOUT", 20..=u32::MAX.into())),

@@ -146,7 +146,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_SEEDS", "a:1,b:1", Sets(|s| s.node.seeds == ["a:1", "b:1"])),
     ("RINGHOLD_JOIN", "a:1", Sets(|s| s.node.join == ["a:1"])),
     ("RINGHOLD_REJOIN", "true", Asks("RINGHOLD_JOIN or RINGHOLD_SEEDS as well")),
-    ("RINGHOLD_FEATURE_LEVEL", "4", Sets(|s| s.node.feature_level.is_some_and(|level| level.0 == 4))),
+    ("RINGHOLD_FEATURE_LEVEL", "7", Sets(|s| s.node.feature_level.is_some_and(|level| level.0 == 7))),
     ("RINGHOLD_PERSIST", "true", Sets(|s| s.node.persists)),
     ("RINGHOLD_STOP_TIMEOUT", "5m", Sets(|s| s.node.stop_timeout.as_secs() == 300)),
     ("RINGHOLD_WAIT_FOR_PEERS", "true", Sets(|s| s.node.waits_for_peers)),
@@ -252,7 +252,7 @@ const WRONG: &[(&str, &str)] = &[
     ("RINGHOLD_LOG_FORMAT", "xml"), ("RINGHOLD_WORKERS", "x"), ("RINGHOLD_DATA", "a\tb"), ("RINGHOLD_STORE", "rocks"),
     ("RINGHOLD_RANGES", "1000"), ("RINGHOLD_DEV_NODES", "0"), ("RINGHOLD_DEV_NODE_PORT", "65500"), ("RINGHOLD_LISTEN", "7400"),
     ("RINGHOLD_ADVERTISE", "0.0.0.0:7400"), ("RINGHOLD_ADVERTISE_HEALTH", "[::]:7480"), ("RINGHOLD_HEALTH_LISTEN", "x"), ("RINGHOLD_SEEDS", "a"),
-    ("RINGHOLD_FEATURE_LEVEL", "0.3.0"), ("RINGHOLD_STOP_TIMEOUT", "19"), ("RINGHOLD_WAIT_FOR_PEERS", "x"), ("RINGHOLD_DRAIN_ON_STOP", "x"),
+    ("RINGHOLD_FEATURE_LEVEL", "6"), ("RINGHOLD_STOP_TIMEOUT", "19"), ("RINGHOLD_WAIT_FOR_PEERS", "x"), ("RINGHOLD_DRAIN_ON_STOP", "x"),
     ("RINGHOLD_JOIN", "a"), ("RINGHOLD_REJOIN", "x"), ("RINGHOLD_PERSIST", "x"), ("RINGHOLD_ZONE", "a b"), ("RINGHOLD_MACHINE", "a\tb"), ("RINGHOLD_WEIGHT", "0"), ("RINGHOLD_NODES", ","),
 ];
 

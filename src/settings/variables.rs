@@ -241,7 +241,7 @@ pub(crate) const VARIABLES: &[Variable] = &[
     open(["RINGHOLD_SEEDS", "seeds", ""], NODE, "Internal addresses of all nodes that form the cluster, the same list on each (default: this node alone)", HOST_PORTS),
     open(["RINGHOLD_JOIN", "join", ""], NODE, "Internal addresses of one or more nodes of a running cluster to join; with --seeds, only a node that is not a seed joins", HOST_PORTS),
     open(["RINGHOLD_REJOIN", "rejoin", "false"], NODE, "If this node was removed or its folder is outdated, set its files aside and join as a new node", BOOLEAN),
-    open(["RINGHOLD_FEATURE_LEVEL", "feature-level", ""], NODE, "Keep the cluster at this feature level, so that an upgrade can be rolled back", "a whole number from 1 to 255"),
+    open(["RINGHOLD_FEATURE_LEVEL", "feature-level", ""], NODE, "Keep the cluster at this feature level, so that an upgrade can be rolled back", "a whole number from 7 to 255, because an upgrade can be rolled back only to 0.6.0"),
     open(["RINGHOLD_PERSIST", "persist", "false"], NODE, "Save the items that no other node can take on a clean stop, and load them at the next start", BOOLEAN),
     open(["RINGHOLD_STOP_TIMEOUT", "stop-timeout", "70s"], NODE, "How long a clean stop may take to hand over and save the items", "seconds, or a time such as 5m, at least 20s"),
     open(["RINGHOLD_WAIT_FOR_PEERS", "wait-for-peers", "false"], NODE, "Keep serving after the signal to stop while the cluster needs this node in place of a missing one", BOOLEAN),

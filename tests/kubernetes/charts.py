@@ -5,7 +5,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 CHART = ROOT / "deploy/helm/ringhold"
-# The commits of the releases, oldest first.
+# The commits of the releases, oldest first. With --reuse-values, a Helm release keeps the values of the chart that installed it.
 RELEASED = ("1168c6a", "1f45d4b", "6e93ae4", "431bbbc", "f587c04", "8160781", "09923943")
 
 

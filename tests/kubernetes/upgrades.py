@@ -12,18 +12,18 @@ HELM_3, HELM_4 = os.environ["RINGHOLD_HELM_3"], "helm"
 
 
 def released(plane: ControlPlane, pods: Pods) -> None:
-    """Each released chart is upgraded with --reuse-values, and keeps its StatefulSet and items. The last one is also rolled back."""
+    """The previous release's chart is upgraded with --reuse-values, keeps its StatefulSet and items, and is rolled back."""
     release = Release(plane, pods)
-    for commit, installer, upgrader in zip(RELEASED, (HELM_3,) * 2 + (HELM_4,) * 5, (HELM_3,) + (HELM_4,) * 6, strict=True):
+    for installer, upgrader in ((HELM_3, HELM_3), (HELM_3, HELM_4), (HELM_4, HELM_4)):
         release.program = installer
-        release.install(chart=released_chart(commit, plane.folder))
+        release.install(chart=released_chart(RELEASED[-1], plane.folder))
         before = plane.call("GET", f"{APPS}/statefulsets/cache-node")
         release.program = upgrader
         assert release.upgrade("commonLabels.team=shop,jobs.priorityClassName=batch")
         after = plane.call("GET", f"{APPS}/statefulsets/cache-node")
         assert after["metadata"]["uid"] == before["metadata"]["uid"] and after["spec"]["template"]["metadata"]["labels"]["team"] == "shop"
         release.check(3)
-        if commit != RELEASED[-1]:
+        if installer == HELM_3:
             release.uninstall()
     for rename in ("fullnameOverride=other", "nameOverride=other", "nameOverride=other,fullnameOverride=cache"):
         assert not release.upgrade(rename) and "restore nameOverride" in release.error

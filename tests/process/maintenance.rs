@@ -100,18 +100,18 @@ async fn three_voters_that_stop_together_leave_their_votes_to_the_three_nodes_th
 
 #[tokio::test]
 async fn one_node_holds_the_feature_level_back_until_its_setting_is_removed() {
-    let mut fleet = start(3, &[("RINGHOLD_FEATURE_LEVEL", "4")]).await;
+    let mut fleet = start(3, &[("RINGHOLD_FEATURE_LEVEL", "7")]).await;
     for number in 0..3 {
-        assert_eq!(fleet.cluster().await["feature_level"], 4);
+        assert_eq!(fleet.cluster().await["feature_level"], 7);
         let report = cli(&fleet, "doctor");
         assert!(
-            report.contains("leaves off: maintenance mode") && !report.contains("upgrade not finished"),
+            report.contains("leaves off: settings that cover") && !report.contains("upgrade not finished"),
             "{report}"
         );
         fleet.terminate_together(&[number]);
         fleet.members[number].environment.pop();
         resume(&mut fleet, &[number]).await;
     }
-    wait::until("the level to rise", async || (fleet.cluster().await["feature_level"].as_u64()? > 4).then_some(()))
+    wait::until("the level to rise", async || (fleet.cluster().await["feature_level"].as_u64()? > 7).then_some(()))
         .await;
 }

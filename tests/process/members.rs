@@ -225,7 +225,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     let router = caller(&fleet, node, Some("router"), None);
     let state = watch(&router).await.expect("a router may watch").state.expect("there is a state");
     let (id, known) = state.nodes.iter().next().expect("there is a node");
-    for between_nodes in [Method::RaftVote, Method::RaftAppend, Method::Announce, Method::Renew] {
+    for between_nodes in [Method::RaftVote, Method::RaftAppend, Method::Announce, Method::RenewLease] {
         let refused = router.call(between_nodes, [], Deadline::after(TIMEOUT)).await;
         assert!(matches!(refused, Err(CallError::Fault(Fault::Unsupported(_)))), "{between_nodes:?}: {refused:?}");
     }

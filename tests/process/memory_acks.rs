@@ -132,13 +132,6 @@ async fn a_write_with_a_short_timeout_gets_no_other_write_refused() {
     patient.await.ok();
 }
 
-#[tokio::test]
-async fn memory_acks_are_refused_until_the_upgrade_ends() {
-    let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "4")]).await;
-    let refused = fleet.api().patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await;
-    assert!(refused.status != 200 && refused.text.contains("upgrad"), "{}", refused.text);
-}
-
 async fn keeps_the_promises(store: &str, flag: [&str; 2], slow_path: &str) {
     let mut rig = Rig::start(store, flag, slow_path).await;
     rig.waits_for_the_disks("by default", rig.api.set("default", json!(1))).await;

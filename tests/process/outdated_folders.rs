@@ -44,25 +44,23 @@ async fn interrupt_start(fleet: &mut Fleet, number: usize) {
 
 #[tokio::test]
 async fn a_copy_from_before_the_last_start_never_serves() {
-    for level in ["4", "5"] {
-        let mut fleet = start(3, &[("RINGHOLD_FEATURE_LEVEL", level)]).await;
-        let api = fleet.api();
-        store(&api, "memory", 200).await;
-        fleet.terminate_together(&ALL);
-        copy_folder(&fleet, 0);
-        resume(&mut fleet, &ALL).await;
-        let id = fleet.id(0).await;
-        api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
-        restore_folder(&mut fleet, 0);
-        wait::until("another leader", async || fleet.cluster().await["leader"].as_u64().filter(|leader| *leader != id))
-            .await;
+    let mut fleet = start(3, &[]).await;
+    let api = fleet.api();
+    store(&api, "memory", 200).await;
+    fleet.terminate_together(&ALL);
+    copy_folder(&fleet, 0);
+    resume(&mut fleet, &ALL).await;
+    let id = fleet.id(0).await;
+    api.post("/api/cache/invalidate", &json!({"pattern": "k1*"})).await.ok();
+    restore_folder(&mut fleet, 0);
+    wait::until("another leader", async || fleet.cluster().await["leader"].as_u64().filter(|leader| *leader != id))
+        .await;
 
-        assert_refuses_every_start(&mut fleet, 0);
+    assert_refuses_every_start(&mut fleet, 0);
 
-        fleet.members[0].environment.push(("RINGHOLD_REJOIN".into(), "true".into()));
-        resume(&mut fleet, &[0]).await;
-        assert_eq!((fleet.id(0).await, stored(&api, "memory").await), (4, 89), "level {level}");
-    }
+    fleet.members[0].environment.push(("RINGHOLD_REJOIN".into(), "true".into()));
+    resume(&mut fleet, &[0]).await;
+    assert_eq!((fleet.id(0).await, stored(&api, "memory").await), (4, 89));
 }
 
 #[tokio::test]

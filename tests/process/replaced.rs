@@ -113,7 +113,7 @@ async fn a_machine_that_was_removed_before_it_got_the_log_joins_again() {
 
 #[tokio::test]
 async fn settings_that_were_read_during_an_upgrade_can_be_sent_back() {
-    let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "6")]).await;
+    let fleet = crate::warm_restart::start(1, &[("RINGHOLD_FEATURE_LEVEL", "7")]).await;
     let mut settings = fleet.api().get("/api/cluster/settings").await.ok()["settings"].take();
     settings["rehome_after_s"] = json!(77);
     assert_eq!(fleet.api().patch("/api/cluster/settings", &settings).await.ok()["settings"], settings);

@@ -26,7 +26,8 @@ struct Stored {
 
 impl Stored {
     fn all() -> impl Iterator<Item = Self> {
-        let entries = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored")).expect("the folder exists");
+        let entries =
+            fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored")).expect("the folder exists");
         let mut archives: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
         archives.retain(|path| path.extension().is_some_and(|extension| extension == "xz"));
         archives.sort();
@@ -122,8 +123,12 @@ impl Site {
     async fn start(stored: &Stored, folders: &[PathBuf], store: &str) -> Self {
         let (redis, key) = (Server::redis().await, "1".repeat(64));
         let (url, mut fleet) = (format!("redis://{}", redis.address), Fleet::prepare(folders.len().max(1)));
-        let settings =
-            [("CACHE_ENCRYPTION_KEY", &*key), ("REDIS_URL", &url), ("RINGHOLD_PERSIST", "true"), ("RINGHOLD_STORE", store)];
+        let settings = [
+            ("CACHE_ENCRYPTION_KEY", &*key),
+            ("REDIS_URL", &url),
+            ("RINGHOLD_PERSIST", "true"),
+            ("RINGHOLD_STORE", store),
+        ];
         for (number, member) in fleet.members.iter_mut().enumerate() {
             member.environment = settings.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
             member.environment.extend_from_slice(&stored.clock);
@@ -136,7 +141,8 @@ impl Site {
         let api = fleet.api().with_key(ADMIN_KEY);
         wait::until("the cluster is healthy at the current feature level", async || {
             let is_healthy = api.get("/health").await.ok()["status"] == "healthy";
-            (is_healthy && api.get("/api/cluster").await.json()["feature_level"] == FeatureLevel::CURRENT.0).then_some(())
+            (is_healthy && api.get("/api/cluster").await.json()["feature_level"] == FeatureLevel::CURRENT.0)
+                .then_some(())
         })
         .await;
         Self { fleet, api, clock: stored.clock.clone(), _redis: redis }

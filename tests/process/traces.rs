@@ -9,7 +9,6 @@ use std::{
 
 use reqwest::Method;
 use ringhold_harness::{fleet::Fleet, wait};
-use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::outside::memcached;
@@ -34,10 +33,6 @@ async fn a_request_is_one_trace_from_the_client_to_the_backend() {
     fleet.start_nodes(&[0, 1]);
     fleet.start_router_with(&[], &settings).await;
     fleet.wait_healthy().await;
-    wait::until("all nodes to say that they take traces", async || {
-        (fleet.cluster().await["feature_level"].as_u64() > Some(FeatureLevel::V0.0.into())).then_some(())
-    })
-    .await;
     let api = fleet.api();
     let set = |sampled: &str| {
         let body = json!({"key": "secret-name", "value": 1, "backend": "memcached"});

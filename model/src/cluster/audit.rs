@@ -11,7 +11,7 @@ use super::{command::Command, configuration::Guard};
 
 /// The maximum number of administrative changes that the audit log keeps.
 pub const AUDIT_CHANGES_MAX: usize = 1_000;
-/// The maximum number of tenant actions that the audit log keeps. These are clears and, from feature level 4 on,
+/// The maximum number of tenant actions that the audit log keeps. These are clears and
 /// changes to keyspace notifications. They need only the `write` scope, so they are kept in a separate list, where they
 /// cannot push out the administrators' changes.
 pub const AUDIT_CLEARS_MAX: usize = 200;

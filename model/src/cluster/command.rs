@@ -148,7 +148,7 @@ pub enum Command {
         config: CacheConfig,
     },
     /// Changes some fields of a namespace's configuration for one backend. A namespace without its own configuration
-    /// gets a frozen copy of the inherited one. From feature level 4 on, routers propose `Configure` instead.
+    /// gets a frozen copy of the inherited one. Routers propose `Configure` instead.
     PatchConfig {
         /// The namespace to configure.
         namespace: NamespaceId,
@@ -524,7 +524,7 @@ pub enum Rejection {
         "not all nodes run a release that can do this: upgrade the others, and remove those that are gone for good"
     )]
     NeedsUpgrade,
-    /// A setting that the command depends on has changed. Only commands of feature level 4 are rejected like this.
+    /// A setting that the command depends on has changed.
     #[error("someone else has changed the configuration in the meantime")]
     Outdated,
     /// The command is [optional](Command::is_optional), and too few voters have room for it. Only the leader rejects a command

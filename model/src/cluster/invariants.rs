@@ -9,7 +9,7 @@ use super::{
     state::{ClusterState, NodeState, RangeRecord},
 };
 use crate::{
-    ids::{FeatureLevel, Incarnation, MembershipId, NodeId},
+    ids::{Incarnation, MembershipId, NodeId},
     key::DEFAULT_NAMESPACE,
 };
 
@@ -99,8 +99,8 @@ impl ClusterState {
             None => broken(format!("member {id} is unknown")),
             Some(node) if node.state == NodeState::Gone => broken(format!("member {id} is gone")),
             // A restart loses the node's data, so a membership must not be older than the node's current incarnation.
-            // From level 4 on, the node may have saved its data (rule C7).
-            Some(_) if self.level >= FeatureLevel::WARM_RESTARTS => {}
+            // That does not hold if the node can save its data (rule C7).
+            Some(_) if self.rules().allows_warm_restarts() => {}
             Some(node) if node.incarnation.is_some_and(|Incarnation(began)| membership.0 < began) => {
                 broken(format!("member {id} was added at {membership}, before its process began"));
             }

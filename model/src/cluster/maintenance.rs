@@ -9,7 +9,6 @@ use crate::ids::{Incarnation, NodeId};
 
 /// The state of maintenance mode while it is on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Maintenance {
     /// The seconds until the mode ends. The leader counts them down, so time without a leader does not count.
     pub seconds_left: u32,

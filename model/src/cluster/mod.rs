@@ -14,7 +14,7 @@
 //! - A clear starts a new generation (O1).
 //!
 //! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves`, `zones` →
-//! `configuration` → `level`, `format`.
+//! `configuration` → `level`, `format` → `migrations`.
 
 mod access;
 mod apply;
@@ -22,10 +22,11 @@ mod audit;
 mod command;
 mod configuration;
 mod environment;
-pub(crate) mod format;
+mod format;
 mod invariants;
 mod level;
 mod maintenance;
+mod migrations;
 mod moves;
 mod optional;
 mod proposer;

@@ -13,7 +13,6 @@ impl ClusterState {
 
     /// Returns those of the `down` nodes that hold no range, if the cluster is whole without them: all ranges are fully
     /// replicated, all `voters` are up, and no zone has vanished.
-    #[doc(hidden)]
     pub fn replaced_nodes(&self, down: &BTreeSet<NodeId>, voters: &[NodeId]) -> BTreeSet<NodeId> {
         let down_nodes = || self.nodes.iter().filter(|(id, node)| down.contains(id) && node.state != NodeState::Gone);
         let mut replaced: BTreeSet<_> = down_nodes().map(|(id, _)| *id).filter(|id| !self.has_ranges(*id)).collect();
@@ -37,7 +36,6 @@ impl ClusterState {
     }
 
     /// Returns whether the leader has removed this node by itself, so that its machine may join again.
-    #[doc(hidden)]
     pub fn was_removed_automatically(&self, node: NodeId) -> bool {
         self.removed_automatically.contains(&node)
     }

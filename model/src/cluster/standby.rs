@@ -11,7 +11,6 @@ use super::{
 };
 use crate::ids::{NodeId, RangeId};
 
-#[doc(hidden)]
 impl ClusterState {
     /// Returns the standbys of a range, with the memberships that they had in it.
     pub fn standbys(&self, range: RangeId) -> &[Member] {

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies one start of a node. Two copies of a data folder reach the same boot counts, but draw different tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StartToken {
     /// The number of times that the node has started on the folder, including this start.
     pub boot: u64,

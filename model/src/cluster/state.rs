@@ -188,7 +188,6 @@ pub struct SettingsPatch {
 
 /// The resets of ranges that operators are warned of. They are replicated, so that a restart does not hide them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RecentLoss {
     /// The number of resets. A range that was reset twice counts twice.
     pub resets: u32,
@@ -258,8 +257,7 @@ pub struct ClusterState {
     pub reservations: BTreeMap<NamespaceId, Reservation>,
     /// `notify-keyspace-events` of the namespaces that have set it.
     pub notifications: BTreeMap<NamespaceId, NotifyFlags>,
-    /// For each node, the log index at which it last stopped being the primary of a range. This is recorded only from
-    /// feature level 3 on.
+    /// For each node, the log index at which it last stopped being the primary of a range.
     pub deposed_at: BTreeMap<NodeId, u64>,
     /// The namespaces with `read_from=nearest`. Format version 4 omits this field and the following ones.
     pub nearest_reads: BTreeSet<NamespaceId>,
@@ -279,9 +277,9 @@ pub struct ClusterState {
     /// The namespaces with `compression_method=dictionary`.
     pub dictionary_namespaces: BTreeSet<NamespaceId>,
     /// The backends whose shared servers have no rows of this cluster (rule C11). There are none in a cluster that was
-    /// formed before feature level 7, or recovered. Format version 6 omits this field and the following ones.
+    /// formed before release 0.6.0, or recovered.
     pub unused_backends: BTreeSet<Backend>,
-    /// The `lfu_aging` with which the cluster was formed, if that was at feature level 7 or later.
+    /// The `lfu_aging` with which the cluster was formed, if that was by release 0.6.0 or later.
     pub(super) default_lfu_aging: Option<LfuAging>,
     /// The values that are set for the [mapped](Field::is_mapped) fields, and for all backends of a namespace.
     pub(super) mapped_fields: BTreeMap<(Owner<NamespaceId>, Field), u64>,

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::state::{ClusterState, NodeState};
 use crate::{
-    ids::{FeatureLevel, NodeId},
-    ring::{Candidate, Placement, place, place_across_zones, quotas},
+    ids::NodeId,
+    ring::{Candidate, Placement, place_across_zones},
 };
 
 impl ClusterState {
@@ -30,25 +30,7 @@ impl ClusterState {
     pub fn target_without(&self, absent: &BTreeSet<NodeId>) -> Placement {
         let replicas = usize::from(self.settings.replication_factor);
         let previous = self.plan.as_ref().map(|plan| plan.owners.as_slice());
-        let place = if self.level >= FeatureLevel::ZONE_SAFE_PLANS { place_across_zones } else { place };
-        place(&self.candidates_without(absent), self.range_bits, replicas, self.hash_seed, previous)
-    }
-
-    /// Returns whether the plan has more than two replicas, and yet leaves more ranges to one zone than a plan with two
-    /// would have to.
-    pub(super) fn is_plan_less_safe_than_two_replicas(&self) -> bool {
-        let Some(plan) = self.plan.as_ref().filter(|_| self.settings.replication_factor > 2) else { return false };
-        let mut nodes = self.candidates_without(&plan.absent);
-        nodes.retain(|node| node.weight > 0);
-        let ranges = plan.owners.len() as u64;
-        let quotas = quotas(&Vec::from_iter(nodes.iter().map(|node| node.weight)), ranges, 2);
-        let zones: BTreeSet<&str> = nodes.iter().map(|node| node.zone.as_str()).collect();
-        zones.into_iter().any(|zone| {
-            let is_inside = |id: &NodeId| self.nodes.get(id).is_some_and(|node| node.zone == zone);
-            let confined = plan.owners.iter().filter(|owners| owners.iter().all(is_inside)).count() as u64;
-            let outside = nodes.iter().zip(&quotas).filter(|(node, _)| node.zone != zone);
-            confined > ranges.saturating_sub(outside.map(|(_, quota)| quota.members_cap).sum())
-        })
+        place_across_zones(&self.candidates_without(absent), self.range_bits, replicas, self.hash_seed, previous)
     }
 }
 

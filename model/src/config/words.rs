@@ -117,7 +117,6 @@ words!(
 
 words!(
     /// The point at which a namespace's write-behind writes are acknowledged.
-    #[non_exhaustive]
     WriteBehindAck {
         /// When they are on the disks of all replicas.
         Disk = "disk",
@@ -128,7 +127,6 @@ words!(
 
 words!(
     /// The way in which a namespace with `compression_enabled` compresses its values in memory.
-    #[non_exhaustive]
     CompressionMethod {
         /// LZ4, for each large value on its own.
         Lz4 = "lz4",

@@ -86,7 +86,7 @@ fn entries(
         Some((field.name(), Item::Value(written)))
     };
     // During an upgrade, the document may be applied through a router that does not know the newest fields.
-    fields.filter(|field| !field.is_temporary() && state.knows(*field)).filter_map(entry).collect()
+    fields.filter(|field| !field.is_temporary()).filter_map(entry).collect()
 }
 
 fn write_yaml(out: &mut String, entries: &Entries<'_>, indentation: usize) {

@@ -56,7 +56,6 @@ pub enum PatternFault {
 /// The way in which a node finds the records of a listing or a removal. Each has its own queues, so that cheap requests
 /// do not wait for expensive ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum Lookup {
     /// Through the tag index.
     Tags,

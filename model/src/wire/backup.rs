@@ -1,4 +1,4 @@
-//! The calls that backups and restores make to a node. They exist since feature level 3.
+//! The calls that backups and restores make to a node.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The messages of the change feed between nodes and routers. They need feature level 3.
+//! The messages of the change feed between nodes and routers.
 //!
 //! For each namespace that has listeners, a node keeps a log of the changes that it has committed as a primary. Every
 //! entry has a [feed index](crate::cluster::ClusterState::feed_index), which the fields here call `stamp`. Feed indexes

@@ -6,7 +6,6 @@ use crate::ids::NamespaceId;
 
 /// Asks a node about the compression of one namespace's values in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CompressionRequest {
     /// The namespace to report on.
     pub namespace: NamespaceId,
@@ -23,7 +22,6 @@ impl CompressionRequest {
 
 /// One node's report on the compression of a namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CompressionReply {
     /// Whether the node compresses new values with a dictionary.
     pub has_dictionary: bool,

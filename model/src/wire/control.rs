@@ -143,7 +143,6 @@ pub struct NodeStatus {
 
 /// A node's knowledge of what holds the feature level back, and of the nodes that are below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct LevelReport {
     /// Whether a setting of this node keeps the level from rising to that of its release.
     pub holds_level: bool,
@@ -215,23 +214,6 @@ pub struct HistoryReply {
     pub revisions: Vec<Arc<Revision>>,
     /// The configuration at the requested revision, if it is known.
     pub past: Option<Past>,
-}
-
-impl HistoryReply {
-    /// Returns this page without the fields that a router at feature level `level` cannot decode.
-    #[must_use]
-    pub fn for_level(mut self, level: FeatureLevel) -> Self {
-        if level < FeatureLevel::CURRENT {
-            for revision in self.revisions.iter_mut().map(Arc::make_mut) {
-                revision.differences.retain(|one| one.setting.field.level() <= level);
-                revision.before_gap.retain(|setting, _| setting.field.level() <= level);
-            }
-            if let Some(past) = &mut self.past {
-                past.configuration.retain(|setting, _| setting.field.level() <= level);
-            }
-        }
-        self
-    }
 }
 
 impl HistoryRequest {

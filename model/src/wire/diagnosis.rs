@@ -1,4 +1,4 @@
-//! The messages with which a router collects a node's findings for operators. They need feature level 4.
+//! The messages with which a router collects a node's findings for operators.
 
 use serde::{Deserialize, Serialize};
 

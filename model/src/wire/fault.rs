@@ -1,6 +1,6 @@
 //! The errors that nodes return. They are typed, so that callers can react without parsing messages.
 
-use std::{borrow::Cow, fmt};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::{
     cluster::Rejection,
     config::Backend,
-    ids::{Epoch, FeatureLevel, NodeId},
+    ids::{Epoch, NodeId},
 };
 
 /// The error of a call, or of one operation in it. Unless a variant says otherwise, the operation was definitely *not
@@ -160,7 +160,7 @@ pub enum Fault {
         /// The maximum size of a structure, in bytes.
         max: u64,
     },
-    /// The transaction's writes are together too large ever to fit on one of the nodes. Needs feature level 4.
+    /// The transaction's writes are together too large ever to fit on one of the nodes.
     #[error("the transaction needs more {what} than a node may hold: at least {needed}, where the limit is {max}")]
     TransactionTooLarge {
         /// Whether `needed` and `max` count items or bytes.
@@ -191,40 +191,6 @@ impl fmt::Display for Allotted {
 }
 
 impl Fault {
-    /// Returns this error if a process at feature level `level` can decode it, and otherwise the closest variant that
-    /// it can.
-    pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
-        if let Self::TransactionTooLarge { needed, max, .. } = *self
-            && level < FeatureLevel::TRANSACTION_SIZE_FAULT
-        {
-            return Cow::Owned(Self::TooLarge { bytes: needed, max });
-        }
-        if *self == Self::Rejected(Rejection::DisksFull) && level < FeatureLevel::DISK_REPORTS {
-            return Cow::Owned(Self::Rejected(Rejection::BadSettings(self.to_string())));
-        }
-        if level < FeatureLevel::HOLD_AND_LIMIT_FAULTS {
-            match *self {
-                Self::TooManyLeases => return Cow::Owned(Self::Overloaded),
-                Self::Held => return Cow::Owned(Self::Busy),
-                Self::StructureTooLarge { bytes, max } => return Cow::Owned(Self::TooLarge { bytes, max }),
-                _ => {}
-            }
-        }
-        if level >= FeatureLevel::STORAGE_FAULTS {
-            return Cow::Borrowed(self);
-        }
-        Cow::Owned(match self {
-            // Level 0 lacks `ValueLost`. `NotCommitted` has the same effect, because routers retry it on another
-            // replica too.
-            Self::ValueLost => Self::NotCommitted,
-            Self::ValueTooLarge { bytes, max } => Self::TooLarge { bytes: *bytes, max: *max },
-            // Routers pass the message of `Unsupported` on to the client and do not retry.
-            Self::OverQuota(_) | Self::Unreadable(_) => Self::Unsupported(self.to_string()),
-            Self::Rejected(Rejection::NeedsUpgrade) => Self::Rejected(Rejection::BadConfig(self.to_string())),
-            _ => return Cow::Borrowed(self),
-        })
-    }
-
     /// Returns whether the node declined to run a program, which means that the router must run the program itself.
     /// Later operations on the same key in the request must wait until the router has done so.
     pub const fn is_declined(&self) -> bool {
@@ -246,43 +212,5 @@ impl Fault {
                 | Self::ValueLost
                 | Self::NotEnoughCopies { .. }
         )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wire::encode;
-
-    /// The number of variants of [`Fault`] and of [`Rejection`] that builds of level 0 know.
-    const FIRST_FAULTS: u8 = 21;
-    const FIRST_REJECTIONS: u8 = 18;
-
-    #[test]
-    fn releases_below_level_three_receive_too_many_claims_as_overload() {
-        for level in [FeatureLevel::V0, FeatureLevel::V1, FeatureLevel::V2] {
-            assert_eq!(*Fault::TooManyLeases.for_level(level), Fault::Overloaded);
-        }
-        assert_eq!(*Fault::TooManyLeases.for_level(FeatureLevel::V3), Fault::TooManyLeases);
-    }
-
-    #[test]
-    fn level_zero_receives_only_faults_that_it_can_decode() {
-        let faults = [
-            Fault::Unreadable("damaged".to_owned()),
-            Fault::ValueLost,
-            Fault::OverQuota(Allotted::Items),
-            Fault::ValueTooLarge { bytes: 2, max: 1 },
-            Fault::Rejected(Rejection::NeedsUpgrade),
-            Fault::Busy,
-        ];
-        for fault in faults {
-            let told = fault.for_level(FeatureLevel::V0);
-            let bytes = encode(&*told).unwrap();
-            assert!(bytes[0] < FIRST_FAULTS, "{told:?}");
-            assert!(!matches!(*told, Fault::Rejected(_)) || bytes[1] < FIRST_REJECTIONS, "{told:?}");
-            assert_eq!(told.is_retryable(), fault.is_retryable(), "{told:?}");
-            assert_eq!(*fault.for_level(FeatureLevel::CURRENT), fault);
-        }
     }
 }

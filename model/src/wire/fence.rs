@@ -1,5 +1,5 @@
 //! Fences, which keep a transaction from reading an item that is about to be cleared or invalidated and writing its
-//! data back afterwards. These messages need feature level 4.
+//! data back afterwards.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Preparing a planned handover, so that it interrupts no transaction. Sent only from feature level 3 on.
+//! Preparing a planned handover, so that it interrupts no transaction.
 
 use serde::{Deserialize, Serialize};
 

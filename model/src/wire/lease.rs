@@ -40,7 +40,7 @@ pub struct LeaseRequest {
 }
 
 impl From<RenewRequest> for LeaseRequest {
-    /// Converts the request of a node that runs an older release.
+    /// Completes the request of a node that has nothing to report.
     fn from(renewal: RenewRequest) -> Self {
         Self { renewal, given_up: 0, unheard_ms: 0, waits_for: Vec::new() }
     }

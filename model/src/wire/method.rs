@@ -28,7 +28,7 @@ impl Channel {
 
 macro_rules! methods {
     ($($(#[$doc:meta])* $name:ident = $number:literal),+ $(,)?) => {
-        /// A method of the internal RPC protocol.
+        /// A method of the internal RPC protocol. Earlier releases used the numbers 9 and 38, so they must not be reused.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(u8)]
         pub enum Method { $($(#[$doc])* $name = $number),+ }
@@ -59,8 +59,6 @@ methods! {
     Watch = 7,
     /// Waits until the node has applied a log index (control channel).
     Barrier = 8,
-    /// Requests a lease from the leader, in the form that older releases use (control channel).
-    Renew = 9,
     /// Asks a voter when it last heard from a leader of an earlier term (control channel).
     LeaderSilence = 10,
     /// Asks the leader which nodes hold a lease (control channel).
@@ -85,8 +83,6 @@ methods! {
     Remove = 36,
     /// Frees the records of older generations after a clear, and returns their number (data channel).
     Purge = 37,
-    /// Returns a node's statistics in the encoding of level 0, which all releases can read (data channel).
-    FirstStats = 38,
     /// Carries a batch of replication messages from a primary to another replica (data channel).
     Replicate = 39,
     /// Returns a node's replica counts and the progress of its fills (data channel).
@@ -115,69 +111,66 @@ methods! {
     PrepareHandover = 16,
     /// Like `Point`, but operations on keys that a transaction holds wait instead of failing (data channel).
     PointWait = 51,
-    /// Waits until a key holds a structure of a given kind, for the blocking commands. Needs feature level 3 (data
-    /// channel).
+    /// Waits until a key holds a structure of a given kind, for the blocking commands (data channel).
     KeyWait = 52,
-    /// Wraps or unwraps the data key of a backup. Needs feature level 3 (data channel).
+    /// Wraps or unwraps the data key of a backup (data channel).
     DataKey = 53,
-    /// Lists the shared backends that hold rows of another cluster. Needs feature level 3 (data channel).
+    /// Lists the shared backends that hold rows of another cluster (data channel).
     ForeignRows = 54,
-    /// Reads the change log, waiting for new entries. Needs feature level 3 (data channel).
+    /// Reads the change log, waiting for new entries (data channel).
     Changes = 55,
-    /// Returns the reason why a node has not joined a cluster yet, as an optional string (control channel). Such a node
-    /// has no known feature level, so callers must expect older nodes to reject this method.
+    /// Returns the reason why a node has not joined a cluster yet, as an optional string (control channel).
     JoinObstacle = 17,
-    /// Reads the history of the configuration. Needs feature level 4 (control channel).
+    /// Reads the history of the configuration (control channel).
     Revisions = 18,
-    /// Tells a node that its log lacks an entry that it has acknowledged (control channel). Older nodes reject it.
+    /// Tells a node that its log lacks an entry that it has acknowledged (control channel).
     LogRewound = 19,
-    /// Returns a [`LevelReport`](super::LevelReport) (control channel). Older nodes reject it.
+    /// Returns a [`LevelReport`](super::LevelReport) (control channel).
     LevelReport = 20,
-    /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
+    /// Raises or lifts the fence around a clear or an invalidation (data channel).
     Fence = 56,
-    /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request. Needs feature level 4
-    /// (data channel).
+    /// Like `Point`, with one byte of [`PointOptions`](super::PointOptions) before the request (data channel).
     PointWith = 57,
-    /// Tells another replica about recent reads. Needs feature level 4 (data channel).
+    /// Tells another replica about recent reads (data channel).
     ReadNotes = 58,
-    /// Returns the results of a node's simulations of other policies and sizes. Needs feature level 4 (data channel).
+    /// Returns the results of a node's simulations of other policies and sizes (data channel).
     Simulations = 59,
-    /// Returns the reason why a key is missing. Needs feature level 4 (data channel).
+    /// Returns the reason why a key is missing (data channel).
     Why = 60,
-    /// Returns a node's warnings, lost ranges and misses by cause. Needs feature level 4 (data channel).
+    /// Returns a node's warnings, lost ranges and misses by cause (data channel).
     Diagnosis = 61,
-    /// Scans the records for the largest ones. Needs feature level 4 (data channel).
+    /// Scans the records for the largest ones (data channel).
     LargestKeys = 62,
-    /// Passes queries and their responses between routers. Needs feature level 4 (data channel).
+    /// Passes queries and their responses between routers (data channel).
     Relay = 63,
-    /// Like `FirstKeys`, but the total is only a lower bound, so the node need not visit all matches. Needs feature
-    /// level 5 (data channel).
+    /// Like `FirstKeys`, but the total is only a lower bound, so the node need not visit all matches (data channel).
     UncountedKeys = 64,
-    /// Reports on a namespace's dictionaries, and estimates what one would save. Needs feature level 5 (data channel).
+    /// Reports on a namespace's dictionaries, and estimates what one would save (data channel).
     Compression = 65,
-    /// Asks the leader whether a data folder's start tokens are outdated (control channel). Older nodes reject it.
+    /// Asks the leader whether a data folder's start tokens are outdated (control channel).
     CheckTokens = 21,
-    /// Tells the leader that a node with rows has restarted, and asks who else is there (control channel). Older nodes reject it.
+    /// Tells the leader that a node with rows has restarted, and asks who else is there (control channel).
     Presence = 22,
-    /// Returns a node's system time, in milliseconds since 1970 (control channel). Older nodes reject it.
+    /// Returns a node's system time, in milliseconds since 1970 (control channel).
     SystemTime = 23,
-    /// Measures a round trip, and returns a [`ProbeReply`](super::ProbeReply) (control channel). Older nodes reject it.
+    /// Measures a round trip, and returns a [`ProbeReply`](super::ProbeReply) (control channel).
     Probe = 24,
-    /// Returns a node's [`LinkReport`](super::LinkReport)s (control channel). Older nodes reject it.
+    /// Returns a node's [`LinkReport`](super::LinkReport)s (control channel).
     Links = 25,
-    /// Returns the Unix time in milliseconds at which the node was told to stop, as an `Option<u64>`. Needs feature level
-    /// 7 (control channel).
+    /// Returns the Unix time in milliseconds at which the node was told to stop, as an `Option<u64>` (control channel).
     StopSignal = 26,
-    /// Tells the leader about the caller's disk, and returns nothing. Needs feature level 7 (control channel).
+    /// Tells the leader about the caller's disk, and returns nothing (control channel).
     ReportDisk = 27,
-    /// Returns the Unix time in milliseconds by which the node judges TTLs. Needs feature level 7 (control channel).
+    /// Returns the Unix time in milliseconds by which the node judges TTLs (control channel).
     AgreedTime = 28,
-    /// Raises one fence for several removals by tag or pattern. Needs feature level 6 (data channel).
+    /// Returns nothing, and so shows that the node runs release 0.7.0 or a later one (control channel).
+    ProveRelease = 29,
+    /// Raises one fence for several removals by tag or pattern (data channel).
     SharedFence = 66,
-    /// Removes the records of several selectors, and lifts their fence. Needs feature level 6 (data channel).
+    /// Removes the records of several selectors, and lifts their fence (data channel).
     SharedRemove = 67,
     /// Like `PointWith`. If other backends may hold any of the keys, the response is followed by a `Vec<(&str, Backend)>`
-    /// of them. Needs feature level 6 (data channel).
+    /// of them (data channel).
     PointAndBackends = 68,
 }
 
@@ -206,7 +199,7 @@ impl Method {
     }
 
     /// Returns whether a node may end this call after some of its ranges, so that the router continues the walk with
-    /// another call. See [`FeatureLevel::WALK_STEPS`](crate::FeatureLevel::WALK_STEPS).
+    /// another call.
     pub const fn walks_in_steps(self) -> bool {
         matches!(self, Self::FirstKeys | Self::UncountedKeys | Self::TaggedKeys | Self::Count | Self::Remove)
     }
@@ -225,7 +218,6 @@ impl Method {
             | Self::RaftSnapshot
             | Self::Consent
             | Self::Announce
-            | Self::Renew
             | Self::LeaderSilence
             | Self::PreVote
             | Self::StepDown
@@ -236,6 +228,7 @@ impl Method {
             | Self::StopSignal
             | Self::ReportDisk
             | Self::AgreedTime
+            | Self::ProveRelease
             | Self::RenewLease
             | Self::PrepareHandover
             | Self::Replicate
@@ -259,7 +252,6 @@ impl Method {
             | Self::Count
             | Self::Remove
             | Self::Purge
-            | Self::FirstStats
             | Self::Stats
             | Self::Progress
             | Self::Analytics

@@ -22,7 +22,6 @@ mod direct;
 mod election;
 mod fault;
 mod fence;
-mod first_stats;
 mod handover;
 mod lease;
 mod method;
@@ -69,7 +68,6 @@ pub use direct::{Glimpse, SHARED_BYTES_MIN};
 pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
 pub use fence::FenceRequest;
-pub use first_stats::FirstSpaceStats;
 pub use handover::{PrepareHandoverReply, PrepareHandoverRequest};
 pub use lease::{
     LeaderSilenceReply, LeaderSilenceRequest, LeaseRefusal, LeaseRequest, LeasesReply, NodeLease, RenewReply,
@@ -103,5 +101,5 @@ pub use shared_removal::{
 };
 pub use simulations::{ReadCounts, SIMULATED_POLICIES, SIMULATED_SIZES, SimulationsReply};
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};
-pub use structure::{Bound, Edit, Found, KEY_WAIT_MARGIN_MS, KEY_WAIT_MS, KeyWaitRequest, Pick, Span};
+pub use structure::{Bound, Edit, Found, KEY_WAIT_MARGIN_MS, KeyWaitRequest, Pick, Span};
 pub use ttl::Ttl;

@@ -110,12 +110,12 @@ pub enum Outcome<I, F = Fault> {
         /// Whether the claim belongs to the caller.
         is_own: bool,
     },
-    /// The program has run. This variant and the following ones need feature level 3.
+    /// The program has run.
     Ran {
         /// The program's RESP replies, concatenated.
         replies: Bytes,
         /// Whether the program changed the record. Within a transaction, it means instead that the transaction has
-        /// staged a write to the key; below feature level 4, nodes leave it false there.
+        /// staged a write to the key.
         has_written: bool,
     },
     /// A transaction was committed on this key.

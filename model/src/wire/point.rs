@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     config::{Backend, Strategy},
-    ids::{Epoch, FeatureLevel, NamespaceId, RouterId, Version},
+    ids::{Epoch, NamespaceId, RouterId, Version},
     value::{Form, Kind},
 };
 
@@ -119,7 +119,7 @@ pub enum Action<'a> {
         /// The conditions that must all hold for the TTL to change, at most [`CONDITIONS_MAX`].
         when: Vec<Condition>,
     },
-    /// Changes members of a structure. This variant and the following ones need feature level 2.
+    /// Changes members of a structure.
     Edit {
         /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
@@ -141,7 +141,7 @@ pub enum Action<'a> {
     },
     /// Reads the record even if it is stale, in which case its remaining TTL is zero. It counts as an access.
     Latest,
-    /// Runs a read-only program. This variant and the following ones need feature level 3.
+    /// Runs a read-only program.
     Query(#[serde(borrow)] Program<'a>),
     /// Runs a program that may write. It produces at most one effect.
     Run {
@@ -165,7 +165,7 @@ pub enum Action<'a> {
         #[serde(borrow)]
         step: Box<Step<'a>>,
     },
-    /// Like `Latest`, without counting an access. It needs feature level 7.
+    /// Like `Latest`, without counting an access.
     PeekLatest,
 }
 
@@ -221,11 +221,10 @@ impl Action<'_> {
     }
 
     /// Makes a read count as no access, because it repeats one that has been counted. A `Pick` stays as it is.
-    #[doc(hidden)]
-    pub fn omit_access(&mut self, level: FeatureLevel) {
+    pub fn omit_access(&mut self) {
         match self {
             Self::Get => *self = Self::Peek,
-            Self::Latest if level >= FeatureLevel::STALE_PEEKS => *self = Self::PeekLatest,
+            Self::Latest => *self = Self::PeekLatest,
             Self::Query(program) => program.is_access = false,
             _ => {}
         }

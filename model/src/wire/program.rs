@@ -1,5 +1,4 @@
-//! Programs (Redis commands or scripts that a key's primary runs), and the per-key operations of transactions. All of
-//! this needs feature level 3.
+//! Programs (Redis commands or scripts that a key's primary runs), and the per-key operations of transactions.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +22,7 @@ pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
 pub const HOLD_MS: u64 = 2_500;
 /// The minimum duration of a newly granted hold, in milliseconds.
 ///
-/// If the requesting router is at feature level 4, the time that it has waited for the key is subtracted from the
+/// The time that the router has waited for the key is subtracted from the
 /// hold's duration, down to this minimum. Otherwise a router that hung during the wait would still get a full-length
 /// hold, and block the key until that expires.
 pub const GRANT_MIN_MS: u64 = 400;
@@ -132,7 +131,7 @@ pub enum Step<'a> {
     /// Sets the keyspace notification names that the change feed reports for the preceding write. The outcome is a
     /// miss.
     Name(EventNames),
-    /// Renews this hold and all the transaction's other holds at the node, from feature level 4. The outcome is a miss.
+    /// Renews this hold and all the transaction's other holds at the node. The outcome is a miss.
     HoldAll,
 }
 

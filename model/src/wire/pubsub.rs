@@ -49,13 +49,13 @@ pub enum PubSubRequest<'a> {
     /// Lists the subscriptions of all mailboxes.
     Survey,
     /// Lists the subscriptions of one namespace. Unlike with `Survey`, other namespaces' subscriptions cannot make the
-    /// response too large. Needs `FeatureLevel::NAMESPACE_TOPICS`.
+    /// response too large.
     SurveyNamespace {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
     /// Like `Listen`, but the response also warns the router when this node is about to stop, so that the router can
-    /// move its mailbox to another node in time. Needs `FeatureLevel::MOVABLE_MAILBOXES`.
+    /// move its mailbox to another node in time.
     ListenMovable {
         /// The id of the mailbox.
         feed: u64,
@@ -64,13 +64,13 @@ pub enum PubSubRequest<'a> {
         /// The maximum time to wait for a message, in milliseconds.
         wait_ms: u32,
     },
-    /// Closes a mailbox that the router has moved to another node. Needs `FeatureLevel::MOVABLE_MAILBOXES`.
+    /// Closes a mailbox that the router has moved to another node.
     Close {
         /// The id of the mailbox.
         feed: u64,
     },
     /// Like `Publish`, for up to [`PUBLISH_BATCH_MAX`] messages in their order. The node stops at the first message that a
-    /// mailbox has no room for, and a retry continues there. Needs `FeatureLevel::PUBLISH_BATCHES`.
+    /// mailbox has no room for, and a retry continues there.
     PublishBatch {
         /// The id of the first message. The others have the following sequence numbers.
         id: (RouterId, u64),

@@ -1,4 +1,4 @@
-//! The messages with which routers query each other through the nodes. They need feature level 4.
+//! The messages with which routers query each other through the nodes.
 //!
 //! Routers do not know each other and accept no internal connections. So each router long-polls one node for queries,
 //! and a router that has a query sends it to all nodes. Nodes do not interpret queries or their responses.

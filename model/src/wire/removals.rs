@@ -1,4 +1,4 @@
-//! The messages that say who removes a key, and why a key is missing. They need feature level 4.
+//! The messages that say who removes a key, and why a key is missing.
 
 use std::net::IpAddr;
 

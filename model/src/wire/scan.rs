@@ -45,10 +45,10 @@ pub enum ScanContent {
     Info,
     /// The whole record.
     Full,
-    /// Everything except the value. Needs [`FeatureLevel::DESCRIBED_SCANS`](crate::FeatureLevel::DESCRIBED_SCANS).
+    /// Everything except the value.
     Described,
     /// The whole record, for an export. The [`ScanReply`] is followed by a `Vec<u64>` with the milliseconds for which
-    /// each entry may be served as stale after its TTL. Needs feature level 3.
+    /// each entry may be served as stale after its TTL.
     Exported,
     /// Like `Exported`, but a record whose value cannot be read does not fail the page. It is returned without its
     /// value, and with [`ScanNote::Unreadable`].
@@ -64,12 +64,11 @@ impl ScanContent {
     }
 }
 
-/// A fact about one record of a page. Needs [`FeatureLevel::SCAN_NOTES`](crate::FeatureLevel::SCAN_NOTES).
+/// A fact about one record of a page.
 ///
 /// With [`ScanContent::Readable`] and [`ScanContent::EncryptionKeys`], the [`ScanReply`] is followed by the stale
 /// windows of [`ScanContent::Exported`], and then by a `Vec<Option<ScanNote>>` with one element per entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ScanNote {
     /// The value cannot be decrypted or is corrupt, for this reason.
     Unreadable(String),

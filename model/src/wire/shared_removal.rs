@@ -1,5 +1,4 @@
-//! Removals by tag or pattern that share one fence and one call per node. These messages need
-//! [`FeatureLevel::SHARED_REMOVALS`](crate::FeatureLevel::SHARED_REMOVALS).
+//! Removals by tag or pattern that share one fence and one call per node.
 //!
 //! ```text
 //! router ── SharedFence ──▶ all primaries     covered items can no longer be held

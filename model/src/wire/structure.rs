@@ -74,14 +74,12 @@ pub enum Pick<'a> {
     /// Selects no members, and returns only the metadata of a record of any kind: its type, TTL and size. It does not
     /// count as an access.
     ///
-    /// The result's value is the primary's Unix time in milliseconds, as 8 little-endian bytes. From feature level 3
-    /// on, the size of the record's value follows in the same encoding. For a hash whose fields have deadlines, the
+    /// The result's value is the primary's Unix time in milliseconds, as 8 little-endian bytes. The
+    /// size of the record's value follows in the same encoding. For a hash whose fields have deadlines, the
     /// earliest deadline comes next, and then the size again, because some readers take it from the end.
     Nothing,
 }
 
-/// The longest time for which a node below feature level 4 keeps a [`KeyWaitRequest`] open, in milliseconds.
-pub const KEY_WAIT_MS: u64 = 20_000;
 /// Newer nodes keep a [`KeyWaitRequest`] open until this many milliseconds before the call's deadline.
 pub const KEY_WAIT_MARGIN_MS: u64 = 5_000;
 

@@ -11,10 +11,10 @@ pub enum Ttl {
     Never,
     /// The record expires this many milliseconds from now.
     Millis(u64),
-    /// The record expires at this Unix time in milliseconds, by the primary's clock. Needs feature level 2.
+    /// The record expires at this Unix time in milliseconds, by the primary's clock.
     Until(u64),
     /// The record is fresh for a time and then stale. A stale record is returned only to reads that accept stale
-    /// values. Needs feature level 2.
+    /// values.
     ThenStale {
         /// The time for which the record is fresh, in milliseconds, or `None` for the configured default TTL.
         ttl_ms: Option<u64>,
@@ -22,14 +22,14 @@ pub enum Ttl {
         stale_ms: u64,
     },
     /// The expiry of a record that is copied from another node. The receiver uses `until_ms` if its wall clock agrees
-    /// with the source's, and `ttl_ms` otherwise. Needs feature level 3.
+    /// with the source's, and `ttl_ms` otherwise.
     Copied {
         /// The expiry as a Unix time in milliseconds, by the source's clock.
         until_ms: u64,
         /// The remaining TTL when the source was read, in milliseconds.
         ttl_ms: u64,
     },
-    /// Keeps the expiry time and the stale period of the record that is replaced. Needs feature level 3.
+    /// Keeps the expiry time and the stale period of the record that is replaced.
     ///
     /// The fields are the fallback for a missing key, and [`Ttl::or_keep`] fills them in. They are plain numbers
     /// instead of a nested `Ttl`, which would enlarge every operation.

@@ -7,31 +7,6 @@ use super::{files::files, root};
 /// The top-level folders whose paths are checked when the manual mentions them.
 const FOLDERS: [&str; 9] = ["model", "rpc", "raft", "node", "router", "src", "tests", "checker", "deploy"];
 
-/// The pages below `docs` that alerts and messages of released versions name, each with the anchors that they name.
-/// Running clusters keep printing these, so an entry is never removed.
-const RELEASED_LINKS: [(&str, &[&str]); 5] = [
-    ("redis.md", &["scripts"]),
-    (
-        "runbook.md",
-        &[
-            "ringholdbackenddown",
-            "ringholdcertificateends",
-            "ringholdmemorynearlimit",
-            "ringholdnodedown",
-            "ringholdnoleader",
-            "ringholdrangeslost",
-            "ringholdrangesunderreplicated",
-            "ringholdrediscommandsfail",
-            "ringholdrequestsfail",
-            "ringholdrouterdown",
-            "ringholdwritebehindlag",
-        ],
-    ),
-    ("scripts.md", &[]),
-    ("settings.md", &[]),
-    ("troubleshooting.md", &["items-were-lost"]),
-];
-
 #[test]
 fn every_link_of_the_manual_leads_somewhere() {
     let mut broken = Vec::new();
@@ -104,17 +79,6 @@ fn every_alert_is_explained_and_leads_to_its_entry_in_the_runbook() {
         assert!(runbook.contains(&format!("\n| <a id=\"{anchor}\"></a>`{name}`")), "the runbook lacks {name}");
         let row = format!("\n| [`{name}`](../operate/runbook.md#{anchor}) |");
         assert!(monitoring.contains(&row), "the list lacks {name}");
-    }
-}
-
-#[test]
-fn the_links_that_released_versions_print_lead_somewhere() {
-    for (name, anchors) in RELEASED_LINKS {
-        let page = root().join("docs").join(name);
-        assert!(page.exists(), "{name} is gone; leave a page there that links to the new one");
-        for anchor in anchors {
-            assert!(has_heading(&page, anchor), "{name} lacks the anchor {anchor}");
-        }
     }
 }
 

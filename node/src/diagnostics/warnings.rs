@@ -46,7 +46,7 @@ impl Warnings {
         machine.extend(tiering.disk_warnings());
         machine.extend(base.overload.warnings());
         machine.extend(control.clock_warning());
-        machine.extend(control.leader_warnings());
+        machine.extend(control.peer_warnings());
         machine.extend(control.standby_warning());
         machine.extend(control.probes().dns_warning());
         machine.extend(base.engine().and_then(super::accounting::accounting_warning));

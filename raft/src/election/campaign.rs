@@ -113,14 +113,9 @@ impl Campaign {
         // compaction of its log.
         let timeout =
             timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.stagger_delay(role);
-        if self.shared.supports_pre_vote() {
-            // Start the pre-vote up to one round trip before the timeout, so that the responses are back when it ends.
-            // That is harmless, because each voter holds back its response until the leader has timed out for it too.
-            timeout - self.distance().min(timings.election_max * 2 / 3)
-        } else {
-            // Without a pre-vote, a needless candidacy would depose the leader, so wait longer.
-            timeout + timings.election_min
-        }
+        // Start the pre-vote up to one round trip before the timeout, so that the responses are back when it ends.
+        // That is harmless, because each voter holds back its response until the leader has timed out for it too.
+        timeout - self.distance().min(timings.election_max * 2 / 3)
     }
 
     /// Returns the extra delay that staggers the candidates. The delay is mostly random if vote requests complete
@@ -156,8 +151,7 @@ impl Campaign {
 
     /// Runs a pre-vote after the leader has timed out, and stands for election if a majority agrees.
     async fn stand(&mut self, role: &RaftRole) {
-        let needs_pre_vote = self.shared.supports_pre_vote() && !FailPoint::StandUnasked.is_set();
-        if needs_pre_vote && !self.wins_pre_vote(role).await {
+        if !FailPoint::StandUnasked.is_set() && !self.wins_pre_vote(role).await {
             self.not_before = Instant::now() + up_to(REFUSED_PAUSE);
             return;
         }

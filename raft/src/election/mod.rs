@@ -33,7 +33,7 @@ use std::{
 
 use openraft::{LeaderId, RaftMetrics, ServerState, raft::VoteResponse};
 use parking_lot::Mutex;
-use ringhold_model::{FeatureLevel, NodeId, wire::StepDownRequest};
+use ringhold_model::{NodeId, wire::StepDownRequest};
 use tokio::sync::watch;
 
 use self::{contacts::Contacts, heard::HeardLeader};
@@ -221,6 +221,11 @@ impl Shared {
         self.raft_role().is_some_and(|role| role.votes() && role.others().is_empty())
     }
 
+    /// Returns whether this node and the voters among `others` are a majority.
+    pub(crate) fn has_majority_with(&self, others: &BTreeSet<NodeId>) -> bool {
+        self.raft_role().is_some_and(|role| role.has_majority(|voter| others.contains(&voter)))
+    }
+
     /// Returns the leader, as far as this node knows. A message from a newer leader overrides openraft's view, because
     /// openraft handles no messages while it waits for the disk.
     pub(crate) fn leader(&self) -> Option<NodeId> {
@@ -273,8 +278,8 @@ impl Shared {
     /// Returns the rejection of a vote request for `term`, or `None` if openraft should decide.
     ///
     /// The request is rejected if that term has already had a leader, if this node still supports its leader, or if the
-    /// candidate's log ends before the vote floor. Without the second check, a candidate from a release that has no
-    /// pre-vote would depose a healthy leader.
+    /// candidate's log ends before the vote floor. Without the second check, a delayed request would depose a
+    /// healthy leader.
     pub(crate) fn vote_refusal(&self, raft: &Raft, term: u64, log_end: Option<LogId>) -> Option<VoteResponse<u64>> {
         let vote = raft.metrics().borrow().vote;
         let has_had_leader = has_had_leader(term, &vote, self.election.heard.borrow().leader());
@@ -356,11 +361,6 @@ impl Shared {
     pub(crate) fn distance_ms(&self) -> Option<u64> {
         let role = self.raft_role().filter(RaftRole::votes)?;
         self.election.contacts.lock().distance_ms(role.me, &role.voters, self.leader())
-    }
-
-    /// Returns whether every node supports the `PreVote` and `StepDown` messages.
-    fn supports_pre_vote(&self) -> bool {
-        self.view.state().level >= FeatureLevel::PRE_VOTE
     }
 }
 

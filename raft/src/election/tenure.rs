@@ -121,8 +121,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 unanswered_ms,
                 "this node steps down as Raft leader, because most voters do not respond; check them and the network"
             );
-            *shared.election.resigned.lock() = Some((role.term, now + RESIGNED_MS));
-            shared.send_step_down(&role, None, &mut calls);
+            shared.resign(&role, &mut calls);
         } else if delay_ms.is_some() && now >= tenure.searched_ms + SEARCH_EVERY_MS {
             tracing::debug!(term = role.term, delay_ms, "this leader commits slowly; a faster one may take its place");
             tenure.searched_ms = now;
@@ -147,6 +146,20 @@ impl super::Election {
 }
 
 impl Shared {
+    /// Steps down as the leader, and waits until the other voters have been told.
+    pub(crate) async fn step_down(&self) {
+        let mut calls = JoinSet::new();
+        if let Some(role) = self.raft_role().filter(|role| role.leads) {
+            self.resign(&role, &mut calls);
+        }
+        calls.join_all().await;
+    }
+
+    fn resign(&self, role: &RaftRole, calls: &mut JoinSet<()>) {
+        *self.election.resigned.lock() = Some((role.term, now_ms() + RESIGNED_MS));
+        self.send_step_down(role, None, calls);
+    }
+
     /// Sends an extra heartbeat to all voters. openraft sends none to a peer while entries for that peer are waiting
     /// for the leader's or the peer's disk.
     fn send_heartbeat(&self, calls: &mut JoinSet<()>) {
@@ -159,9 +172,6 @@ impl Shared {
     /// `unless_within_ms` is set, it is this leader's commit delay, and the notice only asks for a successor: this node
     /// keeps leading until a voter with a much shorter delay takes over.
     fn send_step_down(&self, role: &RaftRole, unless_within_ms: Option<u64>, calls: &mut JoinSet<()>) {
-        if !self.supports_pre_vote() {
-            return;
-        }
         let request = StepDownRequest { term: role.term, unless_within_ms };
         for voter in role.others() {
             let Some(address) = self.address_of(voter) else { continue };

@@ -7,7 +7,7 @@ use std::{
 };
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{ClusterState, RangeRecord},
 };
 
@@ -42,9 +42,8 @@ pub(crate) struct Contact {
 
 impl Contact {
     pub(crate) fn of(shared: &Shared, state: &ClusterState) -> Self {
-        let returned = (state.level >= FeatureLevel::LATE_MEMBERS).then(|| shared.returns.awaited(state));
         Self {
-            returned: returned.unwrap_or_default(),
+            returned: shared.returns.awaited(state),
             silences: shared.probes.silences(),
             asking: shared.asking_nodes(),
             new_to_routers: shared.routers.lock().awaited(state, shared.me().node, now_ms()),

@@ -46,7 +46,6 @@ impl Duties {
     }
 
     /// Like [`Self::due`], for a simulated leader that sends no probes. The nodes that ask for a lease count as responding.
-    #[doc(hidden)]
     pub fn due_without_probes(&mut self, facts: &Facts<'_>, book: &LeaseBook) -> Vec<Command> {
         let silences = book.asking(facts.now_ms).map(|node| (node, Duration::ZERO)).collect();
         self.due_with(facts, &Contact { silences, ..Contact::default() })

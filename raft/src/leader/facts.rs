@@ -68,7 +68,7 @@ impl<'a> Facts<'a> {
         let timeout_ms = absence_timeout_ms(self.state, settings.reset_after_s.min(settings.rehome_after_s));
         let is_left_out = self.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&node));
         let is_expected = self.leases.down_ms(node).is_some_and(|down_ms| down_ms < timeout_ms);
-        self.state.keeps_members() && is_expected && !is_left_out && !self.is_cut_off_but_needed(node)
+        is_expected && !is_left_out && !self.is_cut_off_but_needed(node)
     }
 
     fn is_cut_off_but_needed(&self, node: NodeId) -> bool {

@@ -9,7 +9,7 @@
 use std::{collections::BTreeMap, future, time::Duration};
 
 use ringhold_model::{
-    Epoch, FeatureLevel, NodeId, RangeId,
+    Epoch, NodeId, RangeId,
     cluster::{Command, Move},
     fail_point::FailPoint,
     wire::{Method, PrepareHandoverReply, PrepareHandoverRequest},
@@ -128,7 +128,7 @@ impl Preparation {
 /// Returns the range's primary if it is alive and can have holds.
 fn primary_to_ask(facts: &Facts<'_>, step: &Move) -> Option<NodeId> {
     let primary = facts.state.range(step.range)?.primary?;
-    let has_holds = facts.state.level >= FeatureLevel::HOLDS && !FailPoint::HandOverOpenHolds.is_set();
+    let has_holds = !FailPoint::HandOverOpenHolds.is_set();
     (has_holds && facts.leases.holds(primary)).then_some(primary)
 }
 

@@ -11,7 +11,7 @@ use std::{
 
 use openraft::{ChangeMembers, RaftMetrics, ServerState};
 use ringhold_model::{
-    ClusterId, NodeId,
+    ClusterId, FeatureLevel, NodeId,
     cluster::{Addresses, ClusterState, Command, Rejection, Seed},
     wire::{BarrierReply, BarrierRequest, LeasesReply, Method},
 };
@@ -52,6 +52,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let metrics = raft.metrics().borrow().clone();
         let Some(leases) = leads(&shared, &metrics) else { continue };
         let state = shared.view.state();
+        // The nodes of an earlier release get no leases from this leader, and would lose their votes for that.
+        if state.is_formed() && state.level < FeatureLevel::OLDEST {
+            continue;
+        }
         if let Some(step) = next_step(&state, &members(&metrics, &leases, &state)) {
             tracing::debug!(?step, "the leader takes a step");
             tokio::select! {

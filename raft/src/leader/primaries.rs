@@ -20,7 +20,7 @@ pub(super) fn urgent_handovers(facts: &Facts<'_>) -> Vec<Move> {
     }
     let successor = |assignment: Assignment<'_>| {
         let primary = assignment.record.primary?;
-        let is_missing = leases.missing == Some(primary) && facts.state.keeps_members();
+        let is_missing = leases.missing == Some(primary);
         let is_gone = is_missing || facts.is_away(primary);
         if !is_gone && !is_stopping(primary) {
             return None;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{
-    FeatureLevel, Incarnation, NodeId,
+    Incarnation, NodeId,
     cluster::{Command, Field, NodeState},
 };
 
@@ -21,7 +21,7 @@ impl Removals {
     pub(super) fn due(&mut self, facts: &Facts<'_>, contact: &Contact) -> Option<Command> {
         let (state, known) = (facts.state, std::mem::take(&mut self.silent_since_ms));
         let after_ms = state.cluster_value(Field::RemoveAfterS) * 1_000;
-        if state.level < FeatureLevel::AUTOMATIC_REMOVAL || state.maintenance.is_some() {
+        if state.maintenance.is_some() {
             return None;
         }
         let down =

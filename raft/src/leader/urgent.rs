@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use ringhold_model::cluster::{Command, Reply};
+use ringhold_model::{
+    FeatureLevel,
+    cluster::{Command, Reply},
+};
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
@@ -23,6 +26,10 @@ const PROPOSED_MAX: usize = 256;
 const EXCLUSION_PAUSE_PER_NODE: Duration = Duration::from_millis(2);
 const EXCLUSION_PAUSE_MAX: Duration = Duration::from_millis(200);
 
+fn may_act(shared: &Shared) -> bool {
+    shared.published_status().has_leader && shared.view.state().level >= FeatureLevel::OLDEST
+}
+
 /// Proposes urgent commands whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut proposed, mut names) = (JoinSet::new(), BTreeSet::new());
@@ -37,7 +44,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 continue;
             }
         }
-        let Some((lead, leases)) = shared.leases().filter(|_| shared.published_status().has_leader) else {
+        let Some((lead, leases)) = shared.leases().filter(|_| may_act(&shared)) else {
             handovers = Handovers::default();
             continue;
         };

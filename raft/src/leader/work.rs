@@ -67,7 +67,7 @@ async fn propose_due(shared: &Shared, work: &mut Option<WorkState>, handovers: &
         return;
     };
     let state = shared.view.state();
-    if !state.is_formed() || !shared.published_status().has_leader {
+    if state.level < FeatureLevel::OLDEST || !shared.published_status().has_leader {
         return;
     }
     if work.as_ref().is_some_and(|work| work.lead != lead) {
@@ -123,9 +123,8 @@ impl WorkState {
             return true;
         }
         let name = name(&command);
-        match propose_as_leader(shared, self.lead, for_the_audit_log(command, shared.view.state().level), COMMAND_MAX)
-            .await
-        {
+        let command = for_the_audit_log(command, &shared.view.state());
+        match propose_as_leader(shared, self.lead, command, COMMAND_MAX).await {
             Ok((_, Reply::Moved(0) | Reply::Ranges { touched: 0, .. })) => {
                 self.futile.insert(digest, Instant::now());
                 true
@@ -154,15 +153,14 @@ impl WorkState {
 }
 
 /// Wraps the removal of a node, and an upgrade that converts the configuration, so that operators find them beside their
-/// own changes. `level` is the cluster's present feature level.
-fn for_the_audit_log(command: Command, level: FeatureLevel) -> Command {
+/// own changes.
+fn for_the_audit_log(command: Command, state: &ClusterState) -> Command {
     match command {
         Command::RemoveReplaced { node, .. } => tracing::warn!(
             node.id = node.0,
             "removing a node from the cluster, because it was replaced and has been down for remove_after_s"
         ),
-        Command::RaiseLevel { level: new, .. }
-            if new >= FeatureLevel::COVERING_FIELDS && level >= FeatureLevel::AUDIT_LOG => {}
+        Command::RaiseLevel { .. } if !state.is_new() => {}
         _ => return command,
     }
     let at_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{ClusterState, Plan},
 };
 
@@ -37,7 +37,7 @@ pub(super) struct ZoneOutage {
 impl ZoneOutage {
     /// Returns whether the room of the eligible nodes must be measured before the next plan.
     pub(super) fn needs_room(&self, facts: &Facts<'_>) -> bool {
-        let Some(plan) = facts.state.plan.as_ref().filter(|_| applies(facts.state)) else { return false };
+        let Some(plan) = &facts.state.plan else { return false };
         let is_known = |(at_ms, nodes): &(u64, Vec<NodeId>)| {
             facts.now_ms < at_ms + MEASURE_EVERY_MS && *nodes == facts.eligible_nodes()
         };
@@ -54,7 +54,7 @@ impl ZoneOutage {
     /// Returns whether a plan that leaves out `absent` must be [limited](Self::limit). That is so while a zone is down and
     /// one of its nodes is left out. A zone returns one node at a time, so the others then have `rehome_after_s` to follow.
     pub(super) fn observe(&mut self, facts: &Facts<'_>, absent: &BTreeSet<NodeId>) -> bool {
-        if absent.is_empty() || !applies(facts.state) {
+        if absent.is_empty() {
             self.lost_ms = None;
             return false;
         }
@@ -116,15 +116,11 @@ impl ZoneOutage {
 
 /// Returns whether the plan is current, and gives some range fewer replicas than its nodes could hold.
 pub(super) fn omits_replicas(state: &ClusterState) -> bool {
-    let is_relevant = |plan: &&Plan| applies(state) && plan.id >= state.nodes_changed_at && !plan.absent.is_empty();
+    let is_relevant = |plan: &&Plan| plan.id >= state.nodes_changed_at && !plan.absent.is_empty();
     state.plan.as_ref().filter(is_relevant).is_some_and(|plan| {
         let replicas = usize::from(state.settings.replication_factor).min(takers(state, &plan.absent).len());
         plan.owners.iter().any(|owners| owners.len() < replicas)
     })
-}
-
-fn applies(state: &ClusterState) -> bool {
-    state.level >= FeatureLevel::ZONE_SAFE_PLANS
 }
 
 /// With two replicas, a range that spans two zones needs no further one.

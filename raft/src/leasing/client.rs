@@ -141,7 +141,7 @@ impl LeaseClient {
             // This node's cluster state is too old for a lease. Retry as soon as the data plane has applied the log up
             // to `index`.
             LeaseRefusal::Behind(index) => self.needed_index = Some(index),
-            LeaseRefusal::Leaving if self.holder.holds(now_ms()) && self.shared.supports_renew_lease() => {
+            LeaseRefusal::Leaving if self.holder.holds(now_ms()) => {
                 self.give_up();
                 self.next = now;
             }
@@ -183,11 +183,7 @@ async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<R
     let address = shared.address_of(leader)?;
     // The leader raises the feature level only as far as the handshakes of all nodes' lease requests allow.
     let caller = shared.peers.at_level(shared.offered_level(), &address, Channel::Control, Some(leader));
-    let reply = match shared.supports_renew_lease() {
-        true => caller.call_typed::<_, RenewReply>(Method::RenewLease, &request, deadline).await,
-        false => caller.call_typed::<_, RenewReply>(Method::Renew, &request.renewal, deadline).await,
-    };
-    reply.ok()
+    caller.call_typed(Method::RenewLease, &request, deadline).await.ok()
 }
 
 /// Builds a renewal request. Returns `None` until this incarnation's `NodeStart` is applied, because it has nothing to
@@ -212,12 +208,5 @@ async fn wait_until_applied(shared: &Shared, index: u64) {
         drop(shared.data_plane_index().wait_for(|reached| *reached >= index).await);
     } else {
         drop(shared.view.subscribe().wait_for(|state| state.applied >= index).await);
-    }
-}
-
-impl Shared {
-    /// Returns whether every node, and therefore any leader, supports [`Method::RenewLease`].
-    fn supports_renew_lease(&self) -> bool {
-        self.view.state().level >= FeatureLevel::RENEW_LEASE
     }
 }

@@ -11,12 +11,10 @@
 //! cluster are rejected, so even a majority of them cannot undo later decisions. The old cluster's files are left in
 //! place.
 //!
-//! Reading order: `survivor` → `alone` → `begin`. `interrupted_install` is a separate repair that runs when a node
-//! starts.
+//! Reading order: `survivor` → `alone` → `begin`.
 
 mod alone;
 mod begin;
-mod interrupted_install;
 mod survivor;
 
 use std::path::PathBuf;
@@ -26,7 +24,6 @@ use thiserror::Error;
 
 pub use self::{begin::restore, survivor::Survivor};
 use crate::{identity::IdentityError, store::StoreError};
-pub(crate) use interrupted_install::undo_interrupted_install;
 
 /// The new cluster that a recovery has created. Its only node is not running yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -152,7 +152,6 @@ impl Survivor {
     ///
     /// Unlike [`Self::go_on_alone`], this keeps the cluster's id, and with it the stored items. Nothing keeps a majority of
     /// the former voters from returning and electing a second leader, so it is only for development clusters.
-    #[doc(hidden)]
     pub fn take_all_votes(self, others: &[Self], commands: Vec<Command>) -> Result<(), RecoveryError> {
         let term = others.iter().map(|other| other.term).fold(self.term, u64::max) + 1;
         let is_staying = |id: u64| iter::once(&self).chain(others).any(|folder| folder.node.0 == id);

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use openraft::{Config, SnapshotPolicy};
 use ringhold_model::{
     FeatureLevel,
-    cluster::{ClusterState, Command, NodeState, Reply, Seed},
+    cluster::{ClusterState, Command, Reply, Seed},
     wire,
 };
 use tokio::{task::JoinSet, time::sleep};
@@ -142,8 +142,6 @@ async fn do_duties(shared: Arc<Shared>) {
 
 /// Returns the command that raises the feature level to the current one, which all simulated nodes support.
 fn rise(state: &ClusterState) -> Option<Command> {
-    let living = state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
-    let nodes = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
     let level = FeatureLevel::CURRENT;
-    (state.level < level).then_some(Command::RaiseLevel { level, nodes })
+    (state.level < level).then_some(Command::RaiseLevel { level, nodes: state.started_nodes() })
 }

@@ -2,7 +2,7 @@
 //! and silently open the log as it was before.
 //!
 //! Each sync stores its number in the log, and then in a file beside it. That file is not synced, so it can be behind the log
-//! after a power cut, but never ahead of an intact one. Older releases change neither.
+//! after a power cut, but never ahead of an intact one.
 
 use std::{
     fs::{self, File, OpenOptions},

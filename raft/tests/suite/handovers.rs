@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use ringhold_model::{FeatureLevel, NodeId, RangeId};
+use ringhold_model::{NodeId, RangeId};
 use ringhold_raft::Handle;
 
 use crate::cluster::{Cluster, block_on, wait_for};
@@ -37,7 +37,6 @@ struct Holds {
 impl Primary {
     fn of(cluster: &Cluster) -> Self {
         let handle = cluster.handle(cluster.follower());
-        wait_for("the feature level of holds", || handle.state().level >= FeatureLevel::V3);
         let holds = Arc::new(Holds::default());
         let (served, seen) = (handle.clone(), Arc::clone(&holds));
         let (started, has_started) = std::sync::mpsc::sync_channel(1);

@@ -12,8 +12,8 @@ use ringhold_model::{
     cluster::{Change, ClusterState, Command, Member, NodeState, Reply, SettingsPatch},
     config::Backend,
     wire::{
-        Channel, Fault, LeaderSilenceReply, LeaderSilenceRequest, LeasesReply, Method, ProposeReply, ProposeRequest,
-        RenewReply, RenewRequest,
+        Channel, Fault, LeaderSilenceReply, LeaderSilenceRequest, LeaseRequest, LeasesReply, Method, ProposeReply,
+        ProposeRequest, RenewReply, RenewRequest,
     },
 };
 use ringhold_raft::{Handle, Lease, Node};
@@ -349,7 +349,9 @@ fn a_node_may_request_a_lease_only_for_itself() {
         let options = CallerOptions::new(&cluster.slots[leader].address, hello);
         let caller = Caller::new(options, Arc::new(TcpConnector::default()));
         let deadline = Deadline::after(WAIT_TIMEOUT);
-        block_on(async { caller.call_typed::<_, RenewReply>(Method::Renew, &request, deadline).await })
+        block_on(async {
+            caller.call_typed::<_, RenewReply>(Method::RenewLease, &LeaseRequest::from(request.clone()), deadline).await
+        })
     };
     assert_eq!(ask(None).unwrap_err(), CallError::Fault(Fault::WrongPeer));
     assert!(matches!(ask(handle.node_id()), Ok(RenewReply::Granted { .. })));

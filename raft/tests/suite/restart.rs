@@ -1,13 +1,9 @@
 //! Tests of nodes that stop and then restart from their data folders.
 
-use ringhold_model::{
-    FeatureLevel,
-    cluster::{Command, NodeState, Purpose},
-};
+use ringhold_model::cluster::NodeState;
 use ringhold_raft::{RunError, StoreKind};
-use ringhold_rpc::Deadline;
 
-use crate::cluster::{Cluster, WAIT_TIMEOUT, block_on, must_write, wait_for};
+use crate::cluster::{Cluster, must_write, wait_for};
 
 #[test]
 fn a_restarted_node_has_a_new_incarnation_and_nothing_of_what_it_had() {
@@ -150,20 +146,4 @@ fn a_node_whose_place_was_taken_ends_when_its_old_folder_comes_back() {
 fn every_node_records_a_token_without_a_restart() {
     let cluster = Cluster::started(3);
     wait_for("three tokens", || cluster.handle(0).state().starts.len() == 3);
-}
-
-#[test]
-fn nodes_record_their_tokens_again_at_the_level_at_which_a_configuration_erases_them() {
-    let mut cluster = Cluster::of_seeds(3);
-    // The cluster forms only when all seeds run, so this limit comes in time.
-    cluster.start(0);
-    cluster.handle(0).limit_level(FeatureLevel::V5);
-    (1..3).for_each(|at| cluster.start(at));
-    let handle = cluster.handle(0);
-    wait_for("three tokens", || handle.state().starts.len() == 3);
-    let command =
-        Command::Configure { edits: Vec::new(), expected: None, purpose: Purpose::Apply, message: String::new() };
-    let (index, _) = block_on(async { handle.propose(command, Deadline::after(WAIT_TIMEOUT)).await }).unwrap();
-    wait_for("three new tokens", || handle.state().applied > index && handle.state().starts.len() == 3);
-    assert_eq!(handle.state().level, FeatureLevel::V5);
 }

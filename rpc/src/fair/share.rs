@@ -35,10 +35,8 @@ impl Share {
     /// The share of work that belongs to no existing namespace.
     pub const NO_NAMESPACE: Self = Self(u64::MAX);
     /// The share in which a router accepts connections.
-    #[doc(hidden)]
     pub const ACCEPTS: Self = Self(u64::MAX - 1);
     /// The share in which a router sends its refusals.
-    #[doc(hidden)]
     pub const REFUSALS: Self = Self(u64::MAX - 2);
 
     /// Returns whether the share's work serves no request. Beside a busy tenant, it gets only a small part of the time.
@@ -73,7 +71,6 @@ impl Share {
 
     /// Like [`Share::turn`], for work that may be shed and has this `timeout`. `clients_hang_up` says that the tenant's
     /// clients do not wait that long.
-    #[doc(hidden)]
     pub const fn turn_within(self, timeout: Duration, clients_hang_up: bool) -> Turn {
         Turn { share: self, patience: Some(Patience { timeout, clients_hang_up }), ticket: None }
     }

@@ -41,7 +41,6 @@ pub struct ClusterSecret {
 
 /// The reason why a cluster secret cannot be used. It never quotes the secret.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum SecretFault {
     /// The text is not one or two secrets.
     #[error(

@@ -94,13 +94,9 @@ impl Service for TestService {
         self.together.lock().push(calls.count());
     }
 
-    fn may_shed(&self, method: Method, _: &[u8]) -> bool {
-        method == SHEDDABLE_ZEROS
-    }
-
     /// Calls that may be shed belong to one tenant for each length of their responses.
     fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
-        let may_shed = self.may_shed(method, body);
+        let may_shed = method == SHEDDABLE_ZEROS;
         Queueing { share: Share(if may_shed { number(body) } else { 0 }), may_shed, clients_hang_up: false }
     }
 

@@ -4,7 +4,7 @@ use ringhold_harness::{client::Api, process::binary, wait};
 use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
-use super::{PLAN, release};
+use super::{PLAN, PREVIOUS, release};
 use crate::ground::Ground;
 
 const CONFIG: &str = "/api/cache/config";
@@ -18,7 +18,7 @@ async fn field(api: &Api, backend: &str, name: &str) -> Value {
 async fn an_upgrade_from_09923943_spreads_encryption_and_keeps_limits_documents_and_history() {
     let key = "07".repeat(32);
     let flags = ["--cache-max-items", "0", "--cache-encryption-key", &key];
-    let mut ground = Ground::start_prepared(PLAN, &flags, |fleet| fleet.binary = release("09923943")).await;
+    let mut ground = Ground::start_prepared(PLAN, &flags, |fleet| fleet.binary = release(PREVIOUS)).await;
     let old = ground.fleet.api_of(1);
     old.patch(CONFIG, &json!({"encryption_enabled": true, "max_memory": 500_001})).await.ok();
     old.post("/api/cache/set", &json!({"key": "clear", "value": 1, "backend": "file"})).await.ok();

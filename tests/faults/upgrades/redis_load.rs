@@ -4,7 +4,6 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use redis::aio::MultiplexedConnection;
 use ringhold_harness::{client::Api, fleet::Router, redis_library::connect_async};
-use ringhold_model::FeatureLevel;
 use tokio::{
     sync::{OwnedRwLockWriteGuard, RwLock, watch},
     task::JoinSet,
@@ -59,20 +58,15 @@ struct Client {
 }
 
 impl RedisLoad {
-    /// Starts the workloads that a cluster at this feature level supports.
-    pub(super) fn start(routers: &[Router], level: FeatureLevel) -> Self {
-        let workloads: &[Workload] = match level {
-            FeatureLevel::V2 => &[Workload::Items],
-            FeatureLevel::V3 | FeatureLevel::V4 => {
-                &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener]
-            }
-            _ => &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener, Workload::Invalidations],
-        };
+    /// Starts each workload at each router.
+    pub(super) fn start(routers: &[Router]) -> Self {
+        let workloads =
+            [Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener, Workload::Invalidations];
         let mut load =
             Self { routes: Vec::new(), reached: Vec::new(), clients: JoinSet::new(), invalidating: Arc::default() };
         for (number, router) in routers.iter().enumerate() {
             let route = watch::Sender::new(Some(Route::of(router)));
-            for &workload in workloads {
+            for workload in workloads {
                 let (done, reached) = watch::channel(None);
                 let client = Client { workload, number, rounds: 0, popped: Vec::new() };
                 load.clients.spawn(client.run(route.subscribe(), done, load.invalidating.clone()));

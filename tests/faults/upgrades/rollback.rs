@@ -1,4 +1,4 @@
-//! Rollbacks to an earlier release, before and after the feature level has risen.
+//! Rollbacks to the previous release, before and after the feature level has risen.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use ringhold_harness::{
 use ringhold_model::FeatureLevel;
 use serde_json::json;
 
-use super::{PLAN, release};
+use super::{PLAN, PREVIOUS, release};
 use crate::ground::Ground;
 
 /// Restarts the nodes one after another with this binary and this value of `RINGHOLD_FEATURE_LEVEL`.
@@ -26,29 +26,8 @@ async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
 #[tokio::test]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_09923943_can_be_rolled_back_only_while_the_level_is_held() {
-    roll_back("09923943", FeatureLevel::V7).await;
-}
-
-#[tokio::test]
-#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
-async fn an_upgrade_from_8160781_can_be_rolled_back_only_while_the_level_is_held() {
-    roll_back("8160781", FeatureLevel::V6).await;
-}
-
-#[tokio::test]
-#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
-async fn an_upgrade_from_f587c04_can_be_rolled_back_only_while_the_level_is_held() {
-    roll_back("f587c04", FeatureLevel::V5).await;
-}
-
-#[tokio::test]
-#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
-async fn an_upgrade_from_431bbbc_can_be_rolled_back_only_while_the_level_is_held() {
-    roll_back("431bbbc", FeatureLevel::V4).await;
-}
-
-async fn roll_back(commit: &str, level: FeatureLevel) {
-    let (old, new, held) = (release(commit), Path::new(binary()), level.to_string());
+    let level = FeatureLevel::OLDEST;
+    let (old, new, held) = (release(PREVIOUS), Path::new(binary()), level.to_string());
     let mut ground = Ground::start_prepared(PLAN, &[], |fleet| fleet.binary = old.clone()).await;
     ground.fleet.binary = new.into();
     ground.fleet.replace_router(0, &[]).await;
@@ -70,7 +49,7 @@ async fn roll_back(commit: &str, level: FeatureLevel) {
         ground.fleet.start_nodes(&[number]);
         assert_eq!(ground.fleet.wait_end(number).code(), Some(1));
         let log = ground.fleet.log(number);
-        assert!(level < FeatureLevel::V5 || log.contains("newer release"), "{log}");
+        assert!(log.contains("newer release"), "{log}");
         ground.fleet.binary = new.into();
         ground.restart(number).await;
         ground.wait_settled().await;

@@ -257,7 +257,6 @@ fn messages(input: &[u8]) {
         wire::RenewReply,
         wire::LeasesReply,
         wire::Fault,
-        wire::StatsReply<wire::FirstSpaceStats>,
         Vec<wire::MinuteEnd>,
         wire::FenceRequest<'_>,
         wire::SharedFenceRequest<'_>,

@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     setter("hexpire", |cx, args, reply| expire(cx, args, TimeUnit::SECONDS, reply)),
     setter("hexpireat", |cx, args, reply| expire(cx, args, TimeUnit::UNIX_SECONDS, reply)),
     getter("hexpiretime", |cx, args, reply| times(cx, args, |at_ms, _| rounded_seconds(at_ms), reply)),
-    command("hpersist", -5, Write, Keys::FIRST, persist).on_field_ttls(),
+    command("hpersist", -5, Write, Keys::FIRST, persist),
     setter("hpexpire", |cx, args, reply| expire(cx, args, TimeUnit::MILLIS, reply)),
     setter("hpexpireat", |cx, args, reply| expire(cx, args, TimeUnit::UNIX_MILLIS, reply)),
     getter("hpexpiretime", |cx, args, reply| times(cx, args, |at_ms, _| at_ms, reply)),
@@ -35,18 +35,18 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
 
 /// `HSCANTTLS key cursor count`, which only routers use. It returns what `HPTTL` would for the fields of one page of
 /// `HSCAN`, so that a page and its TTLs can be read in one step.
-pub(crate) const SCAN_TTLS: CommandSpec = command("hscanttls", 4, Read, Keys::FIRST, scan_ttls).on_field_ttls();
+pub(crate) const SCAN_TTLS: CommandSpec = command("hscanttls", 4, Read, Keys::FIRST, scan_ttls);
 
 const NO_FIELD: i64 = -2;
 const NO_TTL: i64 = -1;
 const WRONG_COUNT: Error = Error::of("ERR numfields should be greater than 0 and match the provided number of fields");
 
 const fn setter(name: &'static str, function: Function) -> CommandSpec {
-    command(name, -6, Write, Keys::FIRST, function).on_field_ttls()
+    command(name, -6, Write, Keys::FIRST, function)
 }
 
 const fn getter(name: &'static str, function: Function) -> CommandSpec {
-    command(name, -5, Read, Keys::FIRST, function).on_field_ttls()
+    command(name, -5, Read, Keys::FIRST, function)
 }
 
 /// The deadlines of those of the named fields that exist, with the changes that a command has made so far. A field may be

@@ -8,10 +8,8 @@ use crate::{
     data::{members, prelude::*},
 };
 
-pub(in crate::data) const COMMANDS: &[CommandSpec] = &[
-    command("hgetex", -5, ReadWrite, Keys::FIRST, hgetex).on_field_ttls(),
-    command("hsetex", -6, Write, Keys::FIRST, hsetex).on_field_ttls(),
-];
+pub(in crate::data) const COMMANDS: &[CommandSpec] =
+    &[command("hgetex", -5, ReadWrite, Keys::FIRST, hgetex), command("hsetex", -6, Write, Keys::FIRST, hsetex)];
 
 /// The option that says what happens to the TTLs of the fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use crate::{
         state::{ClusterState, NodeState},
     },
     config::Backend,
-    ids::{FeatureLevel, KeyId, NamespaceId, NodeId},
+    ids::{KeyId, NamespaceId, NodeId},
 };
 
 /// The most settings that the entry of a document or a rollback names. The history has all of them.
@@ -45,7 +45,7 @@ impl ClusterState {
             _ => self.decide_and_record(index, &caller, command),
         };
         let mut changes = changes(before, subject.fields(self));
-        if matches!(subject, Subject::Configuration) && self.level >= FeatureLevel::AUDITED_DOCUMENTS {
+        if matches!(subject, Subject::Configuration) && self.rules().audits_documents() {
             let revision = self.history.newest_first().next().filter(|revision| revision.index == index);
             changes.extend(revision.into_iter().flat_map(|revision| setting_changes(&revision.differences)));
         }
@@ -58,9 +58,7 @@ impl ClusterState {
             refusal: outcome.as_ref().err().map(|rejection| truncated(&rejection.to_string())),
         };
         match command {
-            // From feature level 4 on, a full audit log drops an entry of the busiest caller instead of the oldest
-            // entry. The new rule waits for that level because all nodes must drop the same entries.
-            Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::FAIR_AUDIT_LOG => {
+            Command::Clear { .. } | Command::SetNotifications { .. } if self.rules().has_fair_audit_log() => {
                 self.audit.append_tenant_action(entry);
             }
             _ => self.audit.append(entry, matches!(command, Command::Clear { .. })),
@@ -179,16 +177,11 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
         ("encryption_enabled", config.encryption_enabled.to_string()),
         ("lfu_aging", config.lfu_aging.to_string()),
         ("default_backend", default_backend.to_string()),
+        ("read_from", state.read_from(namespace).to_string()),
+        ("write_behind_ack", state.write_behind_ack(namespace).to_string()),
+        ("compression_method", state.compression_method(namespace).to_string()),
     ];
-    if state.level >= FeatureLevel::NEAREST_READS {
-        fields.push(("read_from", state.read_from(namespace).to_string()));
-    }
-    if state.level >= FeatureLevel::MEMORY_ACKS {
-        fields.push(("write_behind_ack", state.write_behind_ack(namespace).to_string()));
-    }
-    if state.level >= FeatureLevel::DICTIONARIES {
-        fields.push(("compression_method", state.compression_method(namespace).to_string()));
-    }
+    fields.retain(|(name, _)| state.rules().audits_field(name));
     fields
 }
 
@@ -201,23 +194,14 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
         ("max_operations_per_second", quota.max_operations_per_second.to_string()),
         ("max_value_size", quota.max_value_size.to_string()),
     ];
-    // Record the following fields only from feature level 3 on. Older nodes do not know them, and all nodes must write
-    // identical audit entries.
-    if state.level >= FeatureLevel::RESERVATIONS {
-        let reservation = state.reservations.get(&id).copied().unwrap_or_default();
-        fields.push(("reserved_memory", reservation.memory.to_string()));
-        fields.push(("reserved_items", reservation.items.to_string()));
-        fields.extend(state.notifications.get(&id).map(|flags| ("notify-keyspace-events", flags.to_string())));
-    }
-    if state.level >= FeatureLevel::NEAREST_READS {
-        fields.push(("read_from", state.read_from(id).to_string()));
-    }
-    if state.level >= FeatureLevel::MEMORY_ACKS {
-        fields.push(("write_behind_ack", state.write_behind_ack(id).to_string()));
-    }
-    if state.level >= FeatureLevel::DICTIONARIES {
-        fields.push(("compression_method", state.compression_method(id).to_string()));
-    }
+    let reservation = state.reservations.get(&id).copied().unwrap_or_default();
+    fields.push(("reserved_memory", reservation.memory.to_string()));
+    fields.push(("reserved_items", reservation.items.to_string()));
+    fields.extend(state.notifications.get(&id).map(|flags| ("notify-keyspace-events", flags.to_string())));
+    fields.push(("read_from", state.read_from(id).to_string()));
+    fields.push(("write_behind_ack", state.write_behind_ack(id).to_string()));
+    fields.push(("compression_method", state.compression_method(id).to_string()));
+    fields.retain(|(name, _)| state.rules().audits_field(name));
     fields
 }
 

@@ -7,7 +7,7 @@ use crate::{
         state::{ClusterState, ConfigRecord},
     },
     config::{Backend, CacheConfig, ConfigPatch, check_config},
-    ids::{FeatureLevel, NamespaceId},
+    ids::NamespaceId,
     key::DEFAULT_NAMESPACE,
 };
 
@@ -77,9 +77,7 @@ impl ClusterState {
             }
             self.inherit(index);
         }
-        // Below feature level 4, change the default backend even if the patch was rejected. Older releases do so, and
-        // all nodes must reach the same state.
-        if default_backend.is_some() && (outcome.is_ok() || self.level < FeatureLevel::ATOMIC_CONFIG_PATCHES) {
+        if default_backend.is_some() && (outcome.is_ok() || self.rules().applies_part_of_rejected_patch()) {
             self.default_backend = default_backend;
         }
         outcome

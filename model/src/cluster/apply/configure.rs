@@ -1,6 +1,6 @@
 //! Applies `Configure`, which sets and unsets any number of fields in one step, and keeps inherited fields up to date.
 //!
-//! `configs` always holds effective values, so that its readers, including routers of earlier releases, need not know
+//! `configs` always holds effective values, so that its readers need not know
 //! about inheritance. `own_fields` says which of those values were set.
 
 use std::collections::BTreeSet;
@@ -42,8 +42,7 @@ impl ClusterState {
             self.check_encryption(id, &next.config_of(id, backend).0)?;
         }
         next.check_not_worse(&self.overbookings())?;
-        if self.level < FeatureLevel::LASTING_START_TOKENS {
-            // Release 0.4.0 erases the tokens here, and all nodes must reach the same state. Running nodes record theirs again.
+        if self.rules().erases_start_tokens() {
             next.starts.clear();
         }
         if self.level >= FeatureLevel::NODE_SETTINGS && !matches!(purpose, Purpose::Setting(..)) {

@@ -1,5 +1,4 @@
-//! The initial state of a cluster that is formed at feature level 7 or later: defaults for all backends, and a record of the
-//! backends that it has never written to.
+//! The initial state of a new cluster: defaults for all backends, and a record of the backends that it has never written to.
 //!
 //! `Form` cannot set these up, because its effect must stay the same for the logs of earlier releases.
 
@@ -15,12 +14,12 @@ use crate::{
 
 impl ClusterState {
     /// Returns whether no range has ever been assigned, so that no item can exist.
-    pub(super) fn is_new(&self) -> bool {
+    pub fn is_new(&self) -> bool {
         self.plan.is_none() && self.ranges.iter().all(|record| record.primary.is_none())
     }
 
     /// Extends the founding configuration of a new cluster to the other backends.
-    pub(super) fn complete_founding(&mut self, index: u64) {
+    pub(in crate::cluster) fn complete_founding(&mut self, index: u64) {
         let namespace = self.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
         let (founding, _) = self.config_of(namespace, self.default_backend.unwrap_or(Backend::Memory));
         for &backend in Backend::ALL {

@@ -9,21 +9,19 @@ use crate::{
 };
 
 impl ClusterState {
+    /// Returns the nodes that have started and are not gone, with their incarnations.
+    pub fn started_nodes(&self) -> Vec<(NodeId, Incarnation)> {
+        let living = self.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
+        living.filter_map(|(id, node)| Some((*id, node.incarnation?))).collect()
+    }
+
     /// Raises the level, unless a node has joined, left or restarted since the proposal was made, because that node may
     /// run a different release.
     pub(super) fn raise_level(&mut self, index: u64, level: FeatureLevel, nodes: &[(NodeId, Incarnation)]) -> Reply {
-        let living = self.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
-        let is_same = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).eq(nodes.iter().copied());
-        if !is_same || level <= self.level {
+        if self.started_nodes() != nodes || level <= self.level {
             return Reply::Moved(0);
         }
-        if level >= FeatureLevel::FOUNDING_DEFAULTS && self.level < FeatureLevel::FOUNDING_DEFAULTS && self.is_new() {
-            self.complete_founding(index);
-        }
-        let gains_safe_plans = self.level < FeatureLevel::ZONE_SAFE_PLANS && level >= FeatureLevel::ZONE_SAFE_PLANS;
-        if gains_safe_plans && self.is_plan_less_safe_than_two_replicas() {
-            self.nodes_changed_at = index;
-        }
+        self.pass_level_7(index, level);
         if level >= FeatureLevel::COVERING_FIELDS && !self.has_covering_fields() {
             self.raise_to_covering_fields(index);
         }

@@ -75,9 +75,7 @@ impl ClusterState {
                 self.form(index, (*cluster, *hash_seed), *range_bits, seeds, config, *default_backend)
             }
             _ if !self.is_formed() => Err(Rejection::NotFormed),
-            // Return `BadConfig` instead of `NeedsUpgrade`. Outcomes are stored in snapshots, and nodes of the previous
-            // release cannot decode the newer variant.
-            _ if command.needs_level_check() && command.level() > self.level => {
+            _ if self.rules().lacks_option_of(command) => {
                 Err(Rejection::BadConfig(Rejection::NeedsUpgrade.to_string()))
             }
             Command::Register { birth, addresses, zone, weight } => {

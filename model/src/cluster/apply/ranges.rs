@@ -10,7 +10,7 @@ use crate::{
         state::{ClusterState, Member, NodeState, RangeRecord},
         step::{Change, Move, Restart},
     },
-    ids::{Epoch, FeatureLevel, MembershipId, NodeId, RangeId},
+    ids::{Epoch, MembershipId, NodeId, RangeId},
 };
 
 impl ClusterState {
@@ -93,11 +93,11 @@ impl ClusterState {
         applied
     }
 
-    /// Returns whether a replica may be added on this node. Active nodes always qualify. From feature level 4 on,
-    /// draining nodes qualify too, because a stopping node may have nowhere else to evacuate its last replicas to.
+    /// Returns whether a replica may be added on this node. Draining nodes qualify too,
+    /// because a stopping node may have nowhere else to evacuate its last replicas to.
     pub fn may_get_replicas(&self, id: NodeId) -> bool {
         let is_draining = self.nodes.get(&id).is_some_and(|node| node.state == NodeState::Leaving);
-        self.is_active(id) || (is_draining && self.level >= FeatureLevel::EVACUATION_TO_DRAINING_NODES)
+        self.is_active(id) || (is_draining && self.rules().fills_draining_nodes())
     }
 
     pub(super) fn is_active(&self, id: NodeId) -> bool {

@@ -60,8 +60,6 @@ impl ClusterState {
                 .iter()
                 .any(|was| was.limit == now.limit && now.reserved <= was.reserved && now.available >= was.available)
         };
-        // Report the overbooking as `BadConfig`, because routers of earlier releases could not decode a new variant of
-        // `Rejection`.
         self.overbookings()
             .into_iter()
             .find(is_worse)

@@ -1,4 +1,4 @@
-//! Records a revision for every command that changes the configuration, from feature level 4 on.
+//! Records a revision for every command that changes the configuration.
 
 use super::audit::action;
 use crate::{
@@ -50,7 +50,7 @@ impl ClusterState {
     /// Returns the part of the configuration that a command may change, or `None` if the command is not recorded.
     fn configuration_touched_by(&self, command: &Command) -> Option<Configuration> {
         let namespaces = match command {
-            _ if self.level < FeatureLevel::CONFIG_HISTORY => return None,
+            _ if !self.rules().records_history() => return None,
             Command::Configure { edits, .. } => {
                 edits.iter().filter_map(|(owner, _)| owner.namespace().copied()).collect()
             }

@@ -5,7 +5,7 @@
 
 use crate::{
     cluster::state::{ClusterState, RangeRecord, RecentLoss},
-    ids::{FeatureLevel, MembershipId, NodeId, RangeId},
+    ids::{MembershipId, NodeId, RangeId},
 };
 
 /// A node's role in one range. It includes the membership id, so resetting a range changes the role even if the same
@@ -21,6 +21,7 @@ impl ClusterState {
     /// Replaces the layout of `range`, and updates `touched_at` and `deposed_at` for the affected nodes. Returns
     /// whether the layout changed.
     pub(super) fn put_range(&mut self, index: u64, range: RangeId, record: RangeRecord) -> bool {
+        let rules = self.rules();
         let Some(place) = self.ranges.get_mut(usize::from(range.0)) else { return false };
         if *place == record {
             return false;
@@ -37,13 +38,11 @@ impl ClusterState {
                 self.standbys.insert(range, standbys);
             }
         }
-        if after.resets > before.resets && self.level >= FeatureLevel::RECENT_LOSSES {
+        if after.resets > before.resets && rules.counts_losses() {
             let resets = self.recent_loss.map_or(1, |loss| loss.resets.saturating_add(1));
             self.recent_loss = Some(RecentLoss { resets, index });
         }
-        if let Some(former) =
-            before.primary.filter(|_| before.epoch != after.epoch && self.level >= FeatureLevel::CHANGE_FEED)
-        {
+        if let Some(former) = before.primary.filter(|_| before.epoch != after.epoch && rules.notes_deposed_nodes()) {
             self.deposed_at.insert(former, index);
         }
         for id in members(&before).chain(members(after)) {

@@ -1,12 +1,9 @@
 //! Validates and applies changes to the replication settings.
 
-use crate::{
-    cluster::{
-        command::{Outcome, Rejection, Reply},
-        configuration::Field,
-        state::{ClusterState, Settings, SettingsPatch},
-    },
-    ids::FeatureLevel,
+use crate::cluster::{
+    command::{Outcome, Rejection, Reply},
+    configuration::Field,
+    state::{ClusterState, Settings, SettingsPatch},
 };
 
 /// The maximum of `replication_factor` and of `min_in_sync`.
@@ -21,10 +18,8 @@ impl ClusterState {
     pub(super) fn patch_settings(&mut self, index: u64, patch: &SettingsPatch) -> Outcome {
         let settings = patch.applied_to(&self.settings);
         settings.check().map_err(Rejection::BadSettings)?;
-        // Check the plan's size only above feature level 0. Builds of level 0 lack this check, and all nodes must reach
-        // the same decision.
         let is_raised = settings.replication_factor > self.settings.replication_factor;
-        if is_raised && self.level >= FeatureLevel::PLAN_SIZE_CHECK {
+        if is_raised && self.rules().checks_plan_size() {
             check_plan_size(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
         }
         if settings.replication_factor != self.settings.replication_factor {
@@ -51,7 +46,6 @@ fn check_plan_size(ranges: usize, replicas: u8) -> Result<(), String> {
 
 impl SettingsPatch {
     /// Creates the patch with the values that `given` returns, which must be within their fields' ranges.
-    #[doc(hidden)]
     pub fn of(given: impl Fn(Field) -> Option<u64>) -> Self {
         Self {
             replication_factor: given(Field::ReplicationFactor).map(|value| value as u8),

@@ -15,7 +15,6 @@ use crate::{
         LfuAging, ReadFrom, Strategy, WriteBehindAck,
     },
     events::NotifyFlags,
-    ids::FeatureLevel,
     units,
 };
 
@@ -66,7 +65,7 @@ macro_rules! fields {
                 match self { $(Self::$variant => Section::$section),+ }
             }
 
-            #[doc(hidden)]
+            /// Returns the field's description.
             pub const fn about(self) -> &'static str {
                 match self { $(Self::$variant => $about.trim_ascii_start()),+ }
             }
@@ -158,7 +157,6 @@ impl Field {
     }
 
     /// Returns whether a new cluster gives the field's founding value to all backends, configured or not.
-    #[doc(hidden)]
     pub const fn is_founded_for_all_backends(self) -> bool {
         matches!(self, Self::DefaultTtl | Self::Compression | Self::Encryption | Self::LfuAging)
     }
@@ -169,33 +167,21 @@ impl Field {
     }
 
     /// Returns whether the state keeps the field's value in a map, so that the field needs no code of its own to be stored,
-    /// shown, changed or restored. That is so for the cluster's fields from feature level 7 on.
-    #[doc(hidden)]
+    /// shown, changed or restored. That is so for the cluster's fields from `remove_after_s` on.
     pub const fn is_mapped(self) -> bool {
         self as u8 >= Self::RemoveAfterS as u8
     }
 
     /// Returns the [mapped](Self::is_mapped) fields.
-    #[doc(hidden)]
     pub fn mapped() -> impl Iterator<Item = Self> {
         Section::Cluster.fields().filter(|field| field.is_mapped())
     }
 
-    /// Returns the default of a mapped field in a cluster that was formed at feature level 7 or later.
+    /// Returns the default of a mapped field in a cluster that was formed by release 0.6.0 or later.
     pub(in crate::cluster) fn in_new_cluster(self) -> u64 {
         match self {
             Self::RemoveAfterS => 3_600,
             _ => self.built_in(),
-        }
-    }
-
-    /// Returns the lowest feature level whose processes can decode this field.
-    pub(crate) const fn level(self) -> FeatureLevel {
-        match self {
-            Self::WriteBehindAck => FeatureLevel::MEMORY_ACKS,
-            Self::CompressionMethod => FeatureLevel::DICTIONARIES,
-            Self::RemoveAfterS => FeatureLevel::AUTOMATIC_REMOVAL,
-            _ => FeatureLevel::CONFIG_FIELDS,
         }
     }
 
@@ -222,7 +208,6 @@ impl Field {
     }
 
     /// Returns the valid values.
-    #[doc(hidden)]
     pub fn range(self) -> RangeInclusive<u64> {
         match (self, self.kind()) {
             (Self::ReplicationFactor | Self::MinInSync, _) => 1..=COPIES_MAX.into(),

@@ -25,7 +25,7 @@ pub use self::{
 use super::{command::Command, state::ClusterState};
 use crate::{
     config::{Backend, CompressionMethod, ReadFrom, WriteBehindAck},
-    ids::{FeatureLevel, NamespaceId},
+    ids::NamespaceId,
     key::{DEFAULT_NAMESPACE, NO_NAMESPACE},
 };
 
@@ -207,9 +207,7 @@ impl Guard {
     /// them.
     pub fn new(state: &ClusterState, owners: &[Owner<NamespaceId>], is_guarded: impl Fn(Field) -> bool) -> Self {
         let all = owners.iter().flat_map(|owner| owner.fields().map(|field| (*owner, field)));
-        // A field that older nodes cannot decode cannot have been set either.
-        let level = state.level.max(FeatureLevel::CONFIG_FIELDS);
-        let settings: Vec<_> = all.filter(|(_, field)| field.level() <= level && is_guarded(*field)).collect();
+        let settings: Vec<_> = all.filter(|(_, field)| is_guarded(*field)).collect();
         Self { fingerprint: state.fingerprint_of(settings.iter().copied()), settings }
     }
 
@@ -255,7 +253,6 @@ impl ClusterState {
 
     /// Returns the value that a request gives to a field which it omits or unsets, unless the field is inherited. The
     /// state machine knows only the built-in defaults, so routers must put this value into their commands.
-    #[doc(hidden)]
     pub fn default_of(&self, field: Field) -> u64 {
         match self.default_lfu_aging {
             Some(aging) if field == Field::LfuAging => aging as u64,
@@ -265,19 +262,11 @@ impl ClusterState {
     }
 
     /// Returns the value that one of the cluster's fields has.
-    #[doc(hidden)]
     pub fn cluster_value(&self, field: Field) -> u64 {
         self.own_value(Owner::Cluster, field).unwrap_or_else(|| field.built_in())
     }
 
-    /// Returns whether every release that may run at the cluster's feature level has this setting.
-    #[doc(hidden)]
-    pub fn knows(&self, field: Field) -> bool {
-        !field.is_mapped() || field.level() <= self.level
-    }
-
     /// Gives [this cluster's default](Self::default_of) to the settings that a document unsets, or with `prune` omits.
-    #[doc(hidden)]
     pub fn fill_in_defaults(&self, desired: &mut Desired, prune: bool) {
         let aging =
             Backend::ALL.iter().map(|backend| (Owner::Space(DEFAULT_NAMESPACE.to_owned(), *backend), Field::LfuAging));

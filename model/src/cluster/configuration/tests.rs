@@ -6,7 +6,7 @@ use crate::{
     config::{CacheConfig, ConfigPatch},
     document::{Document, Format, export},
     ids::{ClusterId, FeatureLevel, NodeId},
-    wire::{HistoryRequest, decode, encode},
+    wire::{decode, encode},
 };
 
 const NAMES: [&str; 4] = ["default", "shop", "no", "1.0"];
@@ -26,7 +26,7 @@ fn cluster() -> ClusterState {
         Command::Form { cluster: ClusterId(1), hash_seed: 1, range_bits: 1, seeds, config, default_backend },
     )
     .unwrap();
-    state.level = FeatureLevel::V4;
+    state.level = FeatureLevel(4);
     for name in NAMES {
         run(&mut state, Command::CreateNamespace { name: name.into() }).unwrap();
     }
@@ -181,7 +181,7 @@ fn the_history_is_bounded_by_count_and_by_size() {
 #[test]
 fn nothing_is_recorded_before_all_nodes_can_do_the_same() {
     let mut state = cluster();
-    state.level = FeatureLevel::V3;
+    state.level = FeatureLevel(3);
     notify(&mut state, "shop", "Ex");
     assert!(state.history.is_empty());
 }
@@ -311,22 +311,6 @@ proptest! {
 }
 
 #[test]
-fn older_processes_are_never_sent_write_behind_ack() {
-    let mut state = cluster();
-    let command = applying(&state, "namespaces: {shop: {read_from: nearest, write_behind_ack: memory}}");
-    let guard = Guard::new(&state, &[Owner::Namespace(shop(&state).0)], |_| true);
-    assert!(guard.settings.iter().all(|(_, field)| *field != Field::WriteBehindAck));
-    assert_eq!([command.level(), command.clone().guarded(guard).level()], [FeatureLevel::V5; 2]);
-    state.level = FeatureLevel::V5;
-    run(&mut state, command).unwrap();
-    let request = HistoryRequest { before: 9, revisions_max: 9, at: Some(1), ..HistoryRequest::default() };
-    for (level, fields) in [(FeatureLevel::V4, 1), (FeatureLevel::V5, 2)] {
-        let page = request.answer(&state).for_level(level);
-        assert_eq!([page.revisions[0].differences.len(), page.past.unwrap().configuration.len()], [fields; 2]);
-    }
-}
-
-#[test]
 fn the_audit_log_names_the_fields_of_a_document_once_all_nodes_do() {
     let audited = |level, text: &str| {
         let mut state = cluster();
@@ -340,14 +324,14 @@ fn the_audit_log_names_the_fields_of_a_document_once_all_nodes_do() {
         changes.into_iter().map(line).collect::<Vec<_>>()
     };
     let small = "namespaces: {shop: {read_from: nearest, backends: {memory: {max_items: 77}}}}";
-    assert_eq!(audited(FeatureLevel::V4, small), ["revision 0 > 1"]);
+    assert_eq!(audited(FeatureLevel(4), small), ["revision 0 > 1"]);
     assert_eq!(
-        audited(FeatureLevel::V5, small)[1..],
+        audited(FeatureLevel(5), small)[1..],
         ["namespaces.shop.read_from primary > nearest", "namespaces.shop.backends.memory.max_items inherited > 77"]
     );
     let fields = "{max_items: 7, max_memory: 1gb, default_ttl: 7, cleanup_interval: 7}";
     let large = format!(
         "x-a: &a {{backends: {{memory: &f {fields}, file: *f}}}}\nnamespaces: {{default: *a, shop: *a, no: *a}}"
     );
-    assert_eq!(audited(FeatureLevel::V5, &large)[21..], ["other_fields  > 4"]);
+    assert_eq!(audited(FeatureLevel(5), &large)[21..], ["other_fields  > 4"]);
 }

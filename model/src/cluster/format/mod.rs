@@ -4,23 +4,21 @@
 //! fails until both exist. One version per release is enough, because the newest version may change until it is
 //! released.
 //!
-//! `v1`, `v2` and `prefixes` convert the older versions, and `saved` adds a checksum for backups.
+//! This build writes the versions of the current and the previous release. `migrations` reads the older ones, and `saved` adds a
+//! checksum for backups.
 
-mod prefixes;
 mod saved;
-mod v1;
-pub(crate) mod v2;
-
-use std::collections::BTreeMap;
 
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use super::state::ClusterState;
+use super::{environment::Environment, migrations, revoked_keys::RevokedKeys, state::ClusterState};
 use crate::ids::FeatureLevel;
 
 /// The newest format version that this build writes.
 pub const FORMAT_VERSION: u8 = 8;
+/// The version of release 0.6.0, which is the newest one without its last two fields.
+const VERSION_7: u8 = 7;
 
 /// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -58,27 +56,14 @@ impl ClusterState {
 
     /// Serializes this state for a process at feature level `level`, omitting the fields that it does not know.
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
-        let bytes = match level {
-            _ if level < FeatureLevel::STATE_FORMAT_3 => {
-                postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION])
-            }
-            _ if level < FeatureLevel::STATE_FORMAT_4 => prefixes::encode(self, prefixes::V3),
-            // An older version is kept while it holds the whole state, so that earlier releases can still read backups.
-            _ if level >= FeatureLevel::STATE_FORMAT_8 && !prefixes::fits_version_7(self) => {
-                postcard::to_extend(self, vec![FORMAT_VERSION])
-            }
-            _ if level >= FeatureLevel::STATE_FORMAT_7 && !prefixes::fits_version_6(self) => {
-                prefixes::encode(self, prefixes::V7)
-            }
-            _ if level >= FeatureLevel::STATE_FORMAT_6 && !prefixes::fits_version_5(self) => {
-                prefixes::encode(self, prefixes::V6)
-            }
-            _ if level < FeatureLevel::STATE_FORMAT_5 || prefixes::fits_version_4(self) => {
-                prefixes::encode(self, prefixes::V4)
-            }
-            _ => prefixes::encode(self, prefixes::V5),
-        };
-        bytes.map_err(FormatFault::Unwritable)
+        let newer = fields_after_version_7(self)?;
+        // Version 7 is kept while it holds the whole state, so that release 0.6.0 can read backups.
+        let needs_newest = level >= FeatureLevel::STATE_FORMAT_8
+            && (self.environment != Environment::default() || self.revoked_keys != RevokedKeys::default());
+        let (version, omitted) = if needs_newest { (FORMAT_VERSION, 0) } else { (VERSION_7, newer.len()) };
+        let mut bytes = postcard::to_extend(self, vec![version]).map_err(FormatFault::Unwritable)?;
+        bytes.truncate(bytes.len() - omitted);
+        Ok(bytes)
     }
 
     /// Deserializes a state in any format version that this build knows.
@@ -86,30 +71,28 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => decode_exact(body),
-            Some((&version @ (prefixes::V3..=prefixes::V7), body)) => {
-                decode_exact(&prefixes::upgrade(body, version).map_err(FormatFault::Damaged)?)
-            }
-            Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),
-            Some((&v1::VERSION, body)) => decode_exact::<v1::ClusterState>(body).map(Self::from),
-            Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),
+            Some((&VERSION_7, body)) => decode_version_7(body),
+            Some((&version, body)) => migrations::decode_state(version, body),
         }
     }
 }
 
+/// Encodes the fields that version 7 lacks.
+fn fields_after_version_7(state: &ClusterState) -> Result<Vec<u8>, FormatFault> {
+    postcard::to_stdvec(&(&state.environment, &state.revoked_keys)).map_err(FormatFault::Unwritable)
+}
+
+/// Deserializes a state in format version 7, without its version byte.
+pub(super) fn decode_version_7(body: &[u8]) -> Result<ClusterState, FormatFault> {
+    decode_exact(&[body, &fields_after_version_7(&ClusterState::default())?].concat())
+}
+
 /// Deserializes one value from `body`, and rejects trailing bytes.
-fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
+pub(super) fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
     match postcard::take_from_bytes(body).map_err(FormatFault::Damaged)? {
         (value, []) => Ok(value),
         (_, rest) => Err(FormatFault::TrailingBytes(rest.len())),
     }
-}
-
-/// Converts the values of a map to the types of another format version. It uses `extend` because `collect` sorts first,
-/// and would compile a separate sort function for each type of map.
-fn convert_values<K: Ord, V, W: From<V>>(map: BTreeMap<K, V>) -> BTreeMap<K, W> {
-    let mut converted = BTreeMap::new();
-    converted.extend(map.into_iter().map(|(key, value)| (key, value.into())));
-    converted
 }
 
 #[cfg(test)]

@@ -8,11 +8,11 @@ use crate::cluster::{Field, Owner, state::ClusterState};
 impl ClusterState {
     /// Serializes this state as a backup, without the audit log, the history and the outcomes of recent proposals.
     pub fn to_saved(&self) -> Result<Vec<u8>, FormatFault> {
-        // These fields describe only the running cluster, and earlier releases could not read a backup with them.
+        // These fields describe only the running cluster.
         let mut state = self.without_memory();
         (state.maintenance, state.recent_loss, state.unused_backends, state.default_lfu_aging) = Default::default();
         (state.removed_automatically, state.standbys) = Default::default();
-        // For the same reason, a mapped field is saved only if it differs from this cluster's default.
+        // A mapped field is saved only if it differs from this cluster's default.
         let values = Field::mapped().map(|field| (field, self.cluster_value(field)));
         // Only a state that was read from a backup has entries with the built-in value, and it no longer knows that default.
         let changed = values.filter(|(field, value)| {
@@ -26,7 +26,6 @@ impl ClusterState {
     }
 
     /// Returns the value of a mapped field in a state that was read from a backup, or `None` if that was its cluster's default.
-    #[doc(hidden)]
     pub fn saved_value(&self, field: Field) -> Option<u64> {
         self.mapped_fields.get(&(Owner::Cluster, field)).copied()
     }

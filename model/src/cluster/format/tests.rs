@@ -18,8 +18,7 @@ const GOLDEN_V1: &str = concat!(
     "000102000507010a",
 );
 
-/// The encoding of [`sample_v2`] in format version 2. It must always stay readable, and is still written while the
-/// cluster is at level 0.
+/// The encoding of [`sample_v2`] in format version 2. It must always stay readable.
 const GOLDEN_V2: &str = concat!(
     "02f0bdf3d589cf959a124d0112050f0d04010b03010206623a3734303006623a37353030017a9601020500020c030103",
     "06623a3734303006623a37353030017a960101050128030d03010406623a3734303006623a37353030017a9601010c00",
@@ -117,7 +116,7 @@ fn sample_v1() -> ClusterState {
 /// Returns [`sample_v2`] plus the fields that format version 3 added.
 fn sample() -> ClusterState {
     let mut state = sample_v2();
-    state.level = FeatureLevel::V1;
+    state.level = FeatureLevel(1);
     let keys = vec![ValueKey { id: "k".into(), mark: 7 }];
     state.value_keys.insert(NodeId(1), ValueKeys { boot: 3, keys });
     state.answered.push_back((RequestId { proposer: 7, n: 1 }, Err(Rejection::NeedsUpgrade)));
@@ -270,81 +269,61 @@ fn bytes_of_the_first_format_stay_readable() {
 }
 
 #[test]
-fn bytes_of_the_second_format_stay_readable_and_are_written_until_all_nodes_read_newer_ones() {
-    assert_eq!(hex(&sample_v2().to_bytes().unwrap()), GOLDEN_V2);
+fn bytes_of_the_second_format_stay_readable() {
     assert_eq!(ClusterState::from_bytes(&unhex(GOLDEN_V2)), Ok(sample_v2()));
 }
 
 #[test]
-fn bytes_of_the_third_format_stay_readable_and_are_still_written() {
-    assert_eq!(hex(&sample().to_bytes().unwrap()), GOLDEN_V3, "a format that was released needs a new version");
-    assert_eq!(ClusterState::from_bytes(&unhex(GOLDEN_V3)), Ok(sample()));
-}
+fn bytes_of_the_formats_three_to_seven_stay_readable_and_the_seventh_is_written() {
+    let (mut state, mut body) = (sample(), GOLDEN_V3[2..].to_owned());
+    let mut check = |version: u8, added: &str, state: &ClusterState| {
+        body.push_str(added);
+        let golden = format!("{version:02x}{body}");
+        assert_eq!(ClusterState::from_bytes(&unhex(&golden)).as_ref(), Ok(state), "format {version}");
+        golden
+    };
+    check(3, "", &state);
 
-#[test]
-fn the_fourth_format_is_written_at_level_three_and_older_programs_still_get_the_third() {
-    let mut state = sample();
     state.reservations.insert(NamespaceId(6), Reservation { memory: 300, items: 5 });
     state.notifications.insert(NamespaceId(6), "Eg".parse().unwrap());
     state.deposed_at.insert(NodeId(2), 9);
-    for level in [FeatureLevel::V1, FeatureLevel::V2] {
-        assert_eq!(hex(&state.to_bytes_for(level).unwrap()), GOLDEN_V3, "{level}");
-    }
-    let golden = format!("04{}0106ac020501068120010209", &GOLDEN_V3[2..]);
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), golden);
-    assert_eq!(ClusterState::from_bytes(&unhex(&golden)).as_ref(), Ok(&state));
-    for (level, version) in [(FeatureLevel::V2, 3), (FeatureLevel::V3, 4)] {
-        state.level = level;
-        assert_eq!(state.to_bytes().unwrap()[0], version);
-    }
-    let restored = ClusterState::from_saved(&state.to_saved().unwrap()).unwrap();
-    assert_eq!(restored.reservations, state.reservations, "a backup keeps them");
-}
+    check(4, "0106ac020501068120010209", &state);
 
-#[test]
-fn the_fifth_format_is_written_only_if_it_is_needed_and_can_be_read() {
-    let mut state = sample();
-    let fourth = hex(&state.to_bytes_for(FeatureLevel::V3).unwrap());
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
     state.nearest_reads.insert(NamespaceId(6));
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V2).unwrap()), GOLDEN_V3);
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), fourth);
-    let golden = format!("05{}01060000", &fourth[2..]);
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), golden);
-    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
-}
+    check(5, "01060000", &state);
 
-#[test]
-fn the_sixth_format_reaches_neither_backups_nor_older_programs() {
-    let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
-    let (fourth, backup) = (hex(&state.to_bytes().unwrap()), state.to_saved().unwrap());
     let mut starts = crate::cluster::Starts::default();
     starts.push(2, 9);
     state.starts.insert(NodeId(1), starts.latest().unwrap());
     let saving = [(NodeId(1), Incarnation(5))].into();
     state.maintenance = Some(crate::cluster::Maintenance { seconds_left: 60, counted_at: 7, saving });
     state.recent_loss = Some(crate::cluster::RecentLoss { resets: 3, index: 8 });
-    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V4).unwrap()), fourth);
-    assert_eq!(state.to_saved().unwrap(), backup);
-    let golden = format!("06{}0000000101020900013c070101050103080000", &fourth[2..]);
-    assert_eq!(hex(&state.to_bytes().unwrap()), golden);
-    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
-}
+    check(6, "0101020900013c070101050103080000", &state);
 
-#[test]
-fn the_seventh_format_reaches_neither_backups_nor_older_programs() {
-    let mut state = ClusterState { level: FeatureLevel::V7, memory_acks: [NamespaceId(6)].into(), ..sample() };
-    let (sixth, backup) = (hex(&state.to_bytes().unwrap()), state.to_saved().unwrap());
     state.unused_backends.insert(Backend::Redis);
     state.default_lfu_aging = Some(crate::config::LfuAging::Dynamic);
     state.mapped_fields.insert((crate::cluster::Owner::Cluster, crate::cluster::Field::RemoveAfterS), 3_600);
     state.removed_automatically.insert(NodeId(5));
     state.standbys.insert(crate::RangeId(1), vec![crate::cluster::world::member(2, 3)]);
-    assert_eq!((hex(&state.to_bytes_for(FeatureLevel::V6).unwrap()), &sixth[..2]), (sixth.clone(), "06"));
+    let golden = check(7, "01010101010019901c01050101010203", &state);
+    assert_eq!(hex(&state.to_bytes().unwrap()), golden, "a format that was released needs a new version");
+}
+
+#[test]
+fn a_backup_has_the_configuration_but_nothing_of_the_running_cluster() {
+    let mut state = sample();
+    state.reservations.insert(NamespaceId(6), Reservation { memory: 300, items: 5 });
+    state.memory_acks.insert(NamespaceId(6));
+    let backup = state.to_saved().unwrap();
+    let restored = ClusterState::from_saved(&backup).unwrap();
+    assert_eq!((&restored.reservations, &restored.memory_acks), (&state.reservations, &state.memory_acks));
+
+    state.maintenance = Some(crate::cluster::Maintenance { seconds_left: 60, counted_at: 7, saving: [].into() });
+    state.recent_loss = Some(crate::cluster::RecentLoss { resets: 3, index: 8 });
+    state.unused_backends.insert(Backend::Redis);
+    state.removed_automatically.insert(NodeId(5));
+    state.standbys.insert(crate::RangeId(1), vec![crate::cluster::world::member(2, 3)]);
     assert_eq!(state.to_saved().unwrap(), backup);
-    let golden = format!("07{}01010101010019901c01050101010203", &sixth[2..]);
-    assert_eq!(hex(&state.to_bytes().unwrap()), golden);
-    assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
 }
 
 #[test]
@@ -362,15 +341,6 @@ fn the_eighth_format_reaches_neither_backups_nor_older_programs() {
     let golden = format!("08{}01050201110301120101070900", &seventh[2..]);
     assert_eq!(hex(&state.to_bytes().unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)), Ok(state));
-}
-
-#[test]
-fn memory_acks_reach_backups_but_not_older_routers() {
-    let mut state = ClusterState { level: FeatureLevel::V5, ..sample() };
-    let before = state.to_bytes_for(FeatureLevel::V4);
-    state.memory_acks.insert(NamespaceId(6));
-    assert_eq!(state.to_bytes_for(FeatureLevel::V4), before);
-    assert_eq!(ClusterState::from_saved(&state.to_saved().unwrap()).unwrap().memory_acks, state.memory_acks);
 }
 
 #[test]

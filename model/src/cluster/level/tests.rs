@@ -3,8 +3,8 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::{
     cluster::{
-        AccessKey, Addresses, Change, KeySecret, Member, Move, Rejection, Reply, Restart, Scopes, SecretHash, Seed,
-        SettingsPatch, world::World,
+        AccessCommand, AccessKey, Addresses, Change, KeySecret, Member, Move, Rejection, Reply, Restart, Scopes,
+        SecretHash, Seed, SettingsPatch, world::World,
     },
     config::{Backend, CacheConfig, ConfigPatch, LfuAging, Strategy},
     ids::{ClusterId, Epoch, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -102,51 +102,38 @@ fn commands_of_the_first_level_keep_their_bytes() {
     let written: Vec<u8> = first_commands().iter().flat_map(|command| postcard::to_stdvec(command).unwrap()).collect();
     let hex: String = written.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, GOLDEN, "logs and nodes of the last release hold these bytes: add a command instead");
-    assert!(first_commands().iter().all(|command| command.level() == FeatureLevel::V0));
 }
 
 #[test]
 fn the_level_rises_only_while_the_nodes_are_those_that_were_asked() {
     let mut world = World::started(2);
-    world.state.level = FeatureLevel::V0;
+    world.state.level = FeatureLevel(0);
     let nodes = |world: &World| vec![(NodeId(1), world.incarnation_of(1)), (NodeId(2), world.incarnation_of(2))];
     let raise = |level, nodes| Command::RaiseLevel { level: FeatureLevel(level), nodes };
     let before = nodes(&world);
     world.start(2, 2).unwrap();
     assert_eq!(world.apply(raise(1, before)), Ok(Reply::Moved(0)), "one has started again, maybe as an older release");
     assert_eq!(world.apply(raise(1, nodes(&world)[..1].to_vec())), Ok(Reply::Moved(0)), "one was not asked");
-    assert_eq!(world.state.level, FeatureLevel::V0);
+    assert_eq!(world.state.level, FeatureLevel(0));
     assert_eq!(world.apply(raise(1, nodes(&world))), Ok(Reply::Moved(1)));
     assert_eq!(world.apply(raise(0, nodes(&world))), Ok(Reply::Moved(0)), "it never falls");
     assert_eq!(world.state.level, FeatureLevel(1));
 }
 
+/// An old log can hold commands that the state machine of their release has rejected.
 #[test]
-fn members_stay_while_they_are_away_once_all_nodes_can_read_how_one_is_excluded() {
-    let mut state = ClusterState::default();
-    for (level, keeps) in [(FeatureLevel::V0, false), (FeatureLevel::V1, false), (FeatureLevel::V2, true)] {
-        state.level = level;
-        assert_eq!(state.keeps_members(), keeps, "{level:?}");
-    }
-}
-
-/// A leader of the previous release appends commands that its own state machine rejects. If upgraded nodes accepted
-/// them, the nodes' states would diverge permanently.
-#[test]
-fn a_policy_that_the_last_release_does_not_know_waits_for_all_nodes() {
+fn a_replay_rejects_a_policy_of_a_later_level() {
     let mut world = World::started(1);
     let config = CacheConfig { strategy: Strategy::Gdsf, ..CacheConfig::default() };
     let command = Command::PutConfig { namespace: world.default_namespace(), config };
-    let caller = crate::cluster::Caller { who: "w".into(), request_id: "r".into(), at_ms: 5 };
-    assert_eq!(command.clone().audited(caller).level(), FeatureLevel::V2, "older nodes cannot decode it inside either");
-    world.state.level = FeatureLevel::V1;
+    world.state.level = FeatureLevel(1);
     assert!(matches!(world.refused(command.clone()), Rejection::BadConfig(_)));
-    world.state.level = FeatureLevel::V2;
+    world.state.level = FeatureLevel(2);
     assert!(world.apply(command).is_ok());
 }
 
 #[test]
-fn options_that_the_previous_release_rejects_wait_for_all_nodes() {
+fn a_replay_rejects_the_options_of_a_later_level() {
     let mut world = World::started(1);
     let (namespace, memory, database) = (world.default_namespace(), Backend::Memory, Backend::Database);
     let patch = |backend, patch, default_backend| Command::PatchConfig { namespace, backend, patch, default_backend };
@@ -161,12 +148,12 @@ fn options_that_the_previous_release_rejects_wait_for_all_nodes() {
         Command::Clear { namespace, backend: database },
         Command::Silence { namespace, backend: database },
     ];
-    world.state.level = FeatureLevel::V0;
+    world.state.level = FeatureLevel(0);
     for command in &new {
         let rejection = world.refused(command.clone());
         assert!(matches!(&rejection, Rejection::BadConfig(_)), "{command:?}: {rejection}");
     }
-    world.state.level = FeatureLevel::V2;
+    world.state.level = FeatureLevel(2);
     for command in new {
         assert!(world.apply(command.clone()).is_ok(), "{command:?}");
     }

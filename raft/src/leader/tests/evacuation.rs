@@ -1,7 +1,5 @@
 //! Tests of where the last replicas of a stopping node are copied.
 
-use ringhold_model::FeatureLevel;
-
 use super::world::{World, changes, steps};
 use crate::leader::{
     evacuation::{additions, exclusions},
@@ -11,7 +9,6 @@ use crate::leader::{
 /// Returns a world in which node 1 is stopping.
 fn stopping(nodes: u64, ranges: &str) -> World {
     let mut world = World::of(nodes, ranges);
-    world.keeps_members();
     world.standing(1).is_stopping = true;
     world
 }
@@ -37,14 +34,6 @@ fn a_last_replica_goes_to_the_best_node_that_stays() {
         change(&mut world);
         assert_eq!(steps(&additions(&world.facts())), expected, "{name}");
     }
-}
-
-#[test]
-fn a_draining_node_gets_no_replica_while_an_older_release_would_refuse_it() {
-    let mut world = stopping(2, "1>1");
-    world.leaves(2);
-    world.state.level = FeatureLevel::V3;
-    assert_eq!(additions(&world.facts()), []);
 }
 
 #[test]

@@ -14,7 +14,6 @@ struct Watched {
 impl Watched {
     fn new() -> Self {
         let mut watched = Self { world: World::of(3, "13>1 31>13"), duties: Duties::default() };
-        watched.world.keeps_members();
         assert_eq!(watched.after(0), BACK);
         watched
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringhold_model::{FeatureLevel, cluster::Command};
+use ringhold_model::cluster::Command;
 
 use super::world::{World, steps};
 use crate::leader::{Duties, Handovers, urgent};
@@ -20,7 +20,6 @@ fn admitted(handovers: &mut Handovers, world: &World) -> Vec<String> {
 /// Returns a world in which node 1 is stopping, node 2 is dead, and node 4 leads a range that the plan gives to node 3.
 fn world() -> World {
     let mut world = World::of(4, "13>13 23>23 34>43 34>34");
-    world.keeps_members();
     world.standing(1).is_stopping = true;
     world.dies(2, 0);
     world
@@ -43,11 +42,4 @@ async fn a_primary_that_dies_while_it_is_asked_is_not_waited_for() {
     assert_eq!(admitted(&mut handovers, &world), ["1:3"]);
     world.dies(1, 0);
     assert_eq!(admitted(&mut handovers, &world), ["0:3", "1:3"]);
-}
-
-#[tokio::test]
-async fn nodes_of_an_older_release_are_not_asked() {
-    let mut world = world();
-    world.state.level = FeatureLevel::V2;
-    assert_eq!(admitted(&mut Handovers::default(), &world), ["0:3", "1:3", "2:3"]);
 }

@@ -1,7 +1,7 @@
 //! Tests of how the leader handles nodes that are down and ranges that have lost all replicas.
 
 use ringhold_model::{
-    Epoch, FeatureLevel, Incarnation, MembershipId, NodeId, RangeId,
+    Epoch, Incarnation, MembershipId, NodeId, RangeId,
     cluster::{Change, Command, Member, Restart},
 };
 
@@ -35,18 +35,18 @@ fn a_down_node_leaves_the_ranges_that_have_another_live_member() {
     type Change = fn(&mut World);
     let table: [(&str, &str, Change, &[u64]); 9] = [
         ("all live", "12>12", |_| (), &[]),
-        ("another has a copy", "12>12", |world| world.dies(2, 0), &[2]),
-        ("it is the primary", "12>12", |world| world.dies(1, 0), &[1]),
-        ("it has the only copy", "12>2", |world| world.dies(2, 0), &[]),
-        ("it is being filled", "12>1+2", |world| world.dies(2, 0), &[2]),
-        ("it is nothing to any range", "12>12", |world| world.dies(3, 0), &[]),
-        ("the other is down as well", "12>12", |world| [1, 2].iter().for_each(|id| world.dies(*id, 0)), &[]),
+        ("another has a copy", "12>12", |world| world.dies(2, 30_000), &[2]),
+        ("it is the primary", "12>12", |world| world.dies(1, 30_000), &[1]),
+        ("it has the only copy", "12>2", |world| world.dies(2, 30_000), &[]),
+        ("it is being filled", "12>1+2", |world| world.dies(2, 30_000), &[2]),
+        ("it is nothing to any range", "12>12", |world| world.dies(3, 30_000), &[]),
+        ("the other is down as well", "12>12", |world| [1, 2].iter().for_each(|id| world.dies(*id, 30_000)), &[]),
         ("it may live", "12>12", |world| world.is_silent(2), &[]),
         (
             "another process of it began",
             "12>12",
             |world| {
-                world.dies(2, 0);
+                world.dies(2, 30_000);
                 world.node(2).incarnation = Some(Incarnation(99));
             },
             &[],
@@ -64,7 +64,7 @@ fn a_down_node_leaves_the_ranges_that_have_another_live_member() {
 #[test]
 fn an_away_node_stays_a_member_until_the_reset_timeout() {
     type Change = fn(&mut World);
-    let table: [(&str, Change, &[u64]); 7] = [
+    let table: [(&str, Change, &[u64]); 6] = [
         ("just away", |world| world.dies(2, 0), &[]),
         ("for long", |world| world.dies(2, 29_999), &[]),
         ("for too long", |world| world.dies(2, 30_000), &[2]),
@@ -92,18 +92,9 @@ fn an_away_node_stays_a_member_until_the_reset_timeout() {
             },
             &[],
         ),
-        (
-            "not all nodes can read how it would be excluded",
-            |world| {
-                world.dies(2, 0);
-                world.state.level = FeatureLevel::V1;
-            },
-            &[2],
-        ),
     ];
     for (name, change, expected) in table {
         let mut world = World::of(3, "12>12");
-        world.keeps_members();
         change(&mut world);
         assert_eq!(down(&world).iter().map(|(id, _)| *id).collect::<Vec<_>>(), expected, "{name}");
     }
@@ -112,7 +103,6 @@ fn an_away_node_stays_a_member_until_the_reset_timeout() {
 #[test]
 fn a_cut_off_node_with_the_last_living_replica_of_a_range_leaves_the_others_to_get_its_lease_back() {
     let mut world = World::of(3, "12>12 23>23");
-    world.keeps_members();
     world.dies(2, 0);
     world.standing(2).is_cut_off = true;
     assert!(down(&world).is_empty());
@@ -227,7 +217,6 @@ fn one_command_excludes_the_members_on_all_down_nodes() {
 #[test]
 fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
     let mut world = World::of(3, "12>12 1>1 2>2 3>3");
-    world.keeps_members();
     let mut losses = |down_ms, returned: &[u64]| {
         world.dies(1, down_ms);
         world.dies(2, down_ms);
@@ -251,8 +240,6 @@ fn a_late_member_is_removed_and_the_ranges_of_a_returned_one_are_not_reset() {
 #[test]
 fn a_lost_range_goes_to_its_standby_and_waits_for_one_that_restarts() {
     let mut world = World::of(3, "12>12");
-    world.keeps_members();
-    world.state.level = FeatureLevel::STANDBYS;
     let (node, record) = (NodeId(2), world.node(2).clone());
     let (birth, boot, addresses, zone) = (record.birth, record.boot + 1, record.addresses, record.zone);
     let command =

@@ -17,7 +17,6 @@ fn apply(world: &mut World, command: Command) {
 
 fn in_maintenance(ranges: &str, seconds: u32) -> World {
     let mut world = World::of(3, ranges);
-    world.keeps_members();
     apply(&mut world, Command::SetMaintenance { seconds });
     world
 }

@@ -11,7 +11,6 @@ use crate::leader::plan::Planner;
 /// Returns a cluster whose plan includes the nodes 1 to 4, and which the nodes from 5 to `last` have just joined.
 fn joined(last: u64) -> World {
     let mut world = World::of(last, &"12>12 23>23 34>34 41>41 ".repeat(4));
-    world.keeps_members();
     (world.state.applied, world.state.nodes_changed_at) = (PLANNED + 1, PLANNED + 1);
     (5..=last).for_each(|id| world.node(id).incarnation = Some(Incarnation(PLANNED + 1)));
     world

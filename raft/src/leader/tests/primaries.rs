@@ -44,8 +44,6 @@ fn an_away_node_loses_its_primaries_and_stays_a_member() {
         let mut world = World::of(3, range);
         world.dies(1, 0);
         change(&mut world);
-        assert_eq!(steps(&urgent_handovers(&world.facts())), [""; 0], "{name}: not before all nodes can read the rest");
-        world.keeps_members();
         assert_eq!(steps(&urgent_handovers(&world.facts())), expected, "{name}");
     }
 }
@@ -61,7 +59,6 @@ fn a_former_leader_that_nobody_hears_is_relieved_before_its_lease_surely_ended()
     ];
     for (name, range, change, expected) in table {
         let mut world = World::of(3, range);
-        world.keeps_members();
         (1..=3).for_each(|id| world.is_silent(id));
         (world.leases.may_remove, world.leases.missing) = (false, Some(NodeId(1)));
         change(&mut world);

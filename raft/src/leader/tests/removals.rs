@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     cluster::{Command, Edits, Field, Maintenance, NodeState, Owner, Proposal, Purpose, Rejection, RequestId},
 };
 
@@ -24,7 +24,6 @@ fn set(world: &mut World, seconds: u64) {
 /// Returns a cluster in which node 5 is down and has no ranges, and node 4 has no vote.
 fn replaced() -> (World, Contact) {
     let mut world = World::of(5, "12>12 34>34");
-    world.state.level = FeatureLevel::V7;
     set(&mut world, 60);
     world.dies(5, 0);
     (world, Contact { voters: [1, 2, 3].map(NodeId).into(), ..Contact::default() })
@@ -51,9 +50,8 @@ fn a_replaced_node_is_removed_after_its_time() {
 #[test]
 fn a_node_that_may_be_needed_or_alive_is_not_removed() {
     type Change = fn(&mut World, &mut Contact);
-    let table: [(&str, Change); 8] = [
+    let table: [(&str, Change); 7] = [
         ("the setting is off", |world, _| set(world, 0)),
-        ("an older release runs", |world, _| world.state.level = FeatureLevel::V6),
         ("maintenance mode is on", |world, _| world.state.maintenance = Some(Maintenance::default())),
         ("it votes", |_, contact| contact.voters[2] = NodeId(5)),
         ("it responds", |_, contact| _ = contact.silences.insert(NodeId(5), Duration::ZERO)),

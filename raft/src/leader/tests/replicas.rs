@@ -40,7 +40,6 @@ fn only_nodes_that_live_stay_and_are_reached_are_added() {
 #[test]
 fn a_range_gets_no_new_replica_while_a_member_is_away() {
     let mut world = World::of(4, "13>12 14>13");
-    world.keeps_members();
     world.dies(2, 29_999);
     assert_eq!(steps(&additions(&world.facts(), &[].into())), ["1:4"]);
     world.dies(2, 30_000);
@@ -52,7 +51,7 @@ fn paused_moves_still_restore_what_is_lost() {
     let mut world = World::of(4, "13>12 12>1 34>12");
     world.state.settings.moves_paused = true;
     assert_eq!(steps(&additions(&world.facts(), &[].into())), ["1:2"]);
-    world.dies(2, 0);
+    world.dies(2, 30_000);
     assert_eq!(steps(&additions(&world.facts(), &[].into())), ["0:3", "2:3"], "one living copy each; 2 cannot come");
     let mut alone = World::of(1, "12>1");
     alone.state.settings.moves_paused = true;

@@ -12,9 +12,7 @@ struct Watched {
 
 impl Watched {
     fn of(nodes: u64, ranges: &str) -> Self {
-        let mut world = World::of(nodes, ranges);
-        world.keeps_members();
-        Self { world, duties: Duties::default() }
+        Self { world: World::of(nodes, ranges), duties: Duties::default() }
     }
 
     fn check(&mut self, sick: &[u64]) -> Vec<Command> {

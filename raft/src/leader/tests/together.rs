@@ -64,8 +64,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Forms a cluster at the feature level `level`, which decides whether nodes that are away stay members (rule L9).
-    fn formed(level: FeatureLevel) -> Self {
+    fn formed() -> Self {
         let state = ClusterState::default();
         let mut cluster = Self {
             book: open(&state, 0),
@@ -84,7 +83,7 @@ impl Cluster {
             default_backend: Backend::Memory,
         });
         (1..=NODES).for_each(|id| cluster.start(NodeId(id)));
-        cluster.state.level = level;
+        cluster.state.level = FeatureLevel::CURRENT;
         cluster
     }
 
@@ -233,8 +232,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
 
     #[test]
-    fn whatever_happened_the_cluster_comes_to_rest_as_planned(events in vec(event(), 0..25), level in 1..=2_u8) {
-        let mut cluster = Cluster::formed(FeatureLevel(level));
+    fn whatever_happened_the_cluster_comes_to_rest_as_planned(events in vec(event(), 0..25)) {
+        let mut cluster = Cluster::formed();
         cluster.heal();
         for event in &events {
             cluster.happen(event);
@@ -265,9 +264,8 @@ proptest! {
     fn a_range_is_reset_only_when_all_its_members_restarted_or_were_away_for_long(
         events in vec(prop_oneof![(1..=NODES).prop_map(Event::Dies), (1..=NODES).prop_map(Event::Comes),
             (1..12_000_u64).prop_map(Event::Passes), Just(Event::LeaderChanges)], 0..25),
-        level in 1..=2_u8,
     ) {
-        let mut cluster = Cluster::formed(FeatureLevel(level));
+        let mut cluster = Cluster::formed();
         cluster.heal();
         let mut away_ms = 0;
         for event in &events {

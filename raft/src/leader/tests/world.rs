@@ -29,7 +29,7 @@ impl World {
     pub(super) fn of(nodes: u64, ranges: &str) -> Self {
         let mut state = ClusterState::default();
         state.cluster = ClusterId(1);
-        state.applied = PLANNED;
+        (state.applied, state.level) = (PLANNED, FeatureLevel::CURRENT);
         state.settings.replication_factor = 2;
         state.nodes.extend((1..=nodes).map(|id| (NodeId(id), node(id))));
         let words: Vec<_> = ranges.split_whitespace().map(|word| word.split_once('>').unwrap()).collect();
@@ -50,11 +50,6 @@ impl World {
     pub(super) fn dies(&mut self, id: u64, ago_ms: u64) {
         let standing = self.standing(id);
         (standing.holds, standing.may_hold, standing.down_ms) = (false, false, Some(ago_ms));
-    }
-
-    /// Raises the feature level, so that nodes that are away stay members until they are excluded (rule L9).
-    pub(super) fn keeps_members(&mut self) {
-        self.state.level = FeatureLevel::CURRENT;
     }
 
     /// Marks the node as not renewing, although it may still hold a lease.

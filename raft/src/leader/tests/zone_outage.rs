@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::{collection::vec, prelude::*, sample::select};
 use ringhold_model::{
-    FeatureLevel, Incarnation, MembershipId, NamespaceId, NodeId,
+    Incarnation, MembershipId, NamespaceId, NodeId,
     cluster::{Command, Member, Namespace, Plan},
     config::Backend,
     wire::{NodeStats, SpaceStats},
@@ -21,7 +21,6 @@ const RANGES: usize = 64;
 /// Returns a cluster with three replicas, and one node in the zone of each letter. All ranges are placed as planned.
 fn cluster(zones: &str) -> World {
     let mut world = World::of(zones.len() as u64, &"1>1 ".repeat(RANGES));
-    world.keeps_members();
     world.state.settings.replication_factor = 3;
     world.state.nodes.values_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.into());
     world.state.plan = None;
@@ -82,11 +81,10 @@ fn the_other_nodes_of_a_returning_zone_have_a_limited_time_to_follow() {
 #[test]
 fn all_replicas_are_restored_unless_a_zone_is_lost_and_the_ranges_are_safe() {
     type Case = (&'static str, &'static str, fn(&mut World));
-    let cases: [Case; 4] = [
+    let cases: [Case; 3] = [
         ("the zone has another node", "abcdbc", |world| world.node(4).zone = "a".into()),
         ("only one zone is left", "abbabb", |_| {}),
         ("writes need three replicas", "abcabc", |world| world.state.settings.min_in_sync = 3),
-        ("the feature level is too low", "abcabc", |world| world.state.level = FeatureLevel::V6),
     ];
     for (name, zones, change) in cases {
         let mut world = cluster(zones);

@@ -19,6 +19,8 @@ pub(crate) struct NodeTroubles {
     nodes: Mutex<BTreeMap<String, String>>,
     /// The description of the clusters to which the nodes belong, if there are several.
     conflict: Mutex<Option<String>>,
+    /// The reason why this release cannot serve the cluster, if its feature level is too low.
+    upgrade_obstacle: Mutex<Option<String>>,
 }
 
 impl NodeTroubles {
@@ -31,7 +33,6 @@ impl NodeTroubles {
             None => {
                 let (caller, deadline) =
                     (callers.to(address, Channel::Control, None), Deadline::after(EXPLANATION_TIMEOUT));
-                // Nodes of earlier releases reject this call.
                 match caller.call_typed::<_, Option<String>>(Method::JoinObstacle, &(), deadline).await {
                     Ok(Some(obstacle)) => format!("is in no cluster yet ({obstacle})"),
                     Ok(None) | Err(_) => "responds, but knows no leader".to_owned(),
@@ -55,10 +56,19 @@ impl NodeTroubles {
         *known = conflict;
     }
 
+    /// Records whether the cluster's feature level is too low, and logs a new reason.
+    pub(crate) fn record_upgrade_obstacle(&self, obstacle: Option<String>) {
+        let mut known = self.upgrade_obstacle.lock();
+        if let Some(text) = obstacle.as_ref().filter(|_| *known != obstacle) {
+            tracing::warn!("this router serves nothing yet: {text}");
+        }
+        *known = obstacle;
+    }
+
     /// Returns one sentence per problem, which names all nodes that have that problem.
     pub(super) fn sentences(&self) -> Vec<String> {
-        if let Some(conflict) = self.conflict.lock().clone() {
-            return vec![conflict];
+        if let Some(reason) = self.conflict.lock().clone().or_else(|| self.upgrade_obstacle.lock().clone()) {
+            return vec![reason];
         }
         let troubles = self.nodes.lock();
         let mut addresses_by_trouble: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

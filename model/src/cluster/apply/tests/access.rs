@@ -53,8 +53,6 @@ fn a_restore_brings_back_both_secrets_and_never_changes_a_key() {
     world.apply(restore(&rotated, Some(60))).unwrap();
     world.apply(restore(&[secret(3, None)], Some(1))).unwrap();
     assert_eq!((&world.state.keys[&KeyId(7)].secrets[..], world.state.key_limits[&KeyId(7)]), (&rotated[..], 60));
-    let caller = crate::cluster::Caller { who: "w".into(), request_id: "r".into(), at_ms: 5 };
-    assert_eq!(restore(&rotated, None).audited(caller).level(), crate::FeatureLevel::V3);
 }
 
 #[test]

@@ -34,10 +34,10 @@ fn actions_left_after_flood(level: FeatureLevel) -> Vec<String> {
 
 #[test]
 fn a_tenant_pushes_only_its_own_entries_out_of_the_audit_log() {
-    assert_eq!(actions_left_after_flood(FeatureLevel::V4), ["notifications.set", "namespace.clear", "moves.cancel"]);
+    assert_eq!(actions_left_after_flood(FeatureLevel(4)), ["notifications.set", "namespace.clear", "moves.cancel"]);
 }
 
 #[test]
 fn below_level_four_the_audit_log_drops_the_same_entries_as_older_nodes() {
-    assert_eq!(actions_left_after_flood(FeatureLevel::V3), [""; 0]);
+    assert_eq!(actions_left_after_flood(FeatureLevel(3)), [""; 0]);
 }

@@ -48,7 +48,7 @@ fn a_new_cluster_extends_its_settings_but_not_its_limits_to_all_backends() {
 fn an_upgraded_cluster_keeps_its_configuration_and_counts_every_backend_as_used() {
     let mut world = formed(for_all());
     let configs = world.state.configs.clone();
-    raise(&mut world, FeatureLevel::V6);
+    raise(&mut world, FeatureLevel(6));
     world.start(1, 1).unwrap();
     world.plan(vec![vec![NodeId(1)]; 4]).unwrap();
     raise(&mut world, FeatureLevel::V7);

@@ -148,7 +148,7 @@ fn the_rise_to_level_7_outdates_only_a_plan_that_is_less_safe_than_two_replicas(
     {
         let mut world = World::replicated(6, 3);
         world.state.nodes.values_mut().zip(zones.chars()).for_each(|(node, zone)| node.zone = zone.into());
-        (world.state.settings.replication_factor, world.state.level) = (3, crate::FeatureLevel::V6);
+        (world.state.settings.replication_factor, world.state.level) = (3, crate::FeatureLevel(6));
         let nodes = world.state.nodes.iter().map(|(id, node)| (*id, node.incarnation.unwrap())).collect();
         assert_eq!(world.apply(Command::RaiseLevel { level: crate::FeatureLevel::V7, nodes }), Ok(Reply::Moved(1)));
         assert_eq!(world.state.nodes_changed_at == world.state.applied, is_outdated, "{zones}");

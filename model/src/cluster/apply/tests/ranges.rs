@@ -41,7 +41,7 @@ fn a_replica_is_added_filled_and_retired_without_a_new_epoch() {
 #[test]
 fn only_an_active_node_that_is_no_member_is_added_and_one_at_a_time() {
     let mut world = World::replicated(4, 2);
-    world.state.level = FeatureLevel::V3;
+    world.state.level = FeatureLevel(3);
     world.register(900, "n9").unwrap();
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
     let unknown = Move { range: RangeId(9), epoch: world.range(0).epoch, to: NodeId(3) };
@@ -197,7 +197,7 @@ fn each_step_touches_those_whose_role_it_changes() {
 #[test]
 fn a_draining_node_may_get_a_replica_from_feature_level_4_on() {
     let mut world = World::replicated(4, 2);
-    world.state.level = FeatureLevel::V4;
+    world.state.level = FeatureLevel(4);
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
     let moves = vec![world.step(0, 4)];
     assert_makes(&mut world, &Command::AddPending { moves }, 1);

@@ -86,7 +86,7 @@ fn a_limit_cannot_be_lowered_below_what_is_reserved() {
 #[test]
 fn a_rejected_patch_leaves_the_default_backend_unchanged() {
     let mut world = World::replicated(3, 2);
-    world.state.level = FeatureLevel::V4;
+    world.state.level = FeatureLevel(4);
     let a = namespace(&mut world, "a");
     world.apply(reserve(a, None, Some(3_000))).unwrap();
     let (namespace, before) = (world.default_namespace(), world.state.default_backend);
@@ -115,10 +115,9 @@ fn after_the_loss_of_a_node_only_changes_for_the_worse_are_refused() {
 }
 
 #[test]
-fn the_command_waits_for_level_three_also_when_it_is_audited() {
+fn the_command_keeps_its_bytes() {
     let command = reserve(NamespaceId(6), Some(300), None);
     assert_eq!(postcard::to_stdvec(&command).unwrap(), [29, 6, 0, 0, 0, 0, 1, 0xac, 2, 0], "logs hold these bytes");
-    assert_eq!((command.level(), audited(command).level()), (FeatureLevel::V3, FeatureLevel::V3));
 }
 
 #[test]
@@ -130,7 +129,7 @@ fn the_audit_log_names_the_figures_only_when_all_nodes_know_them() {
     let (a, b) = (namespace(&mut world, "a"), namespace(&mut world, "b"));
     world.apply(audited(reserve(a, Some(9), None))).unwrap();
     assert_eq!(last_fields(&world), ["reserved_memory"]);
-    world.state.level = FeatureLevel::V2;
+    world.state.level = FeatureLevel(2);
     world.apply(audited(Command::RemoveNamespace { namespace: b })).unwrap();
     assert_eq!(last_fields(&world).len(), 4);
 }

@@ -5,7 +5,7 @@ use crate::{
         Command, Rejection, Reply,
         world::{World, addresses, nodes},
     },
-    ids::{FeatureLevel, NodeId, RangeId},
+    ids::{NodeId, RangeId},
 };
 
 fn come_back(world: &mut World, (id, boot): (u64, u64), serving: &[u64]) {
@@ -17,7 +17,6 @@ fn come_back(world: &mut World, (id, boot): (u64, u64), serving: &[u64]) {
 /// Returns a cluster in which node 1 has restarted while node 3 serves and node 2 is late.
 fn waiting() -> World {
     let mut world = World::replicated(3, 2);
-    world.state.level = FeatureLevel::STANDBYS;
     come_back(&mut world, (1, 2), &[3]);
     world
 }
@@ -85,7 +84,6 @@ fn the_only_standby_is_not_removed_without_force() {
 #[test]
 fn other_standbys_stay_when_one_gets_the_range() {
     let mut world = World::replicated(3, 3);
-    world.state.level = FeatureLevel::STANDBYS;
     come_back(&mut world, (1, 2), &[]);
     come_back(&mut world, (2, 2), &[]);
     world.start(3, 2).unwrap();

@@ -37,7 +37,7 @@ fn a_copy_from_before_the_last_start_is_rejected_at_every_boot_count() {
 
 #[test]
 fn a_change_of_configuration_keeps_the_tokens_once_all_nodes_would() {
-    for (level, outcome) in [(FeatureLevel::V6, Err(Rejection::OldStart(NODE))), (FeatureLevel::V5, Ok(Reply::Done))] {
+    for (level, outcome) in [(FeatureLevel(6), Err(Rejection::OldStart(NODE))), (FeatureLevel(5), Ok(Reply::Done))] {
         let ((mut world, _), mut copy) = (restarted(), Starts::default());
         world.state.level = level;
         let edits = vec![(Owner::Cluster, vec![(Field::MovesPaused, Some(1))])];

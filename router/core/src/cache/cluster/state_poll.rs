@@ -158,10 +158,12 @@ impl Poller {
             if clusters.len() > 1 {
                 return Ok(false);
             }
-            // Credentials expire by the agreed time, so the router learns it before it serves. If this fails, the probes ask again.
-            if first.level >= FeatureLevel::ROUTER_TIME {
-                view.clock.ask(&caller).await;
+            view.troubles.record_upgrade_obstacle(first.upgrade_obstacle());
+            if first.level < FeatureLevel::OLDEST {
+                return Ok(false);
             }
+            // Credentials expire by the agreed time, so the router learns it before it serves. If this fails, the probes ask again.
+            view.clock.ask(&caller).await;
         }
         let leads = reply.status.leader.is_some();
         view.set_status(reply.status);

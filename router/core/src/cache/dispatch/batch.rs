@@ -101,7 +101,7 @@ impl Batch<'_> {
                 } else if is_in_flight {
                     // The first attempt at this read is still in flight and already counts as an access to the item, so
                     // the hedged attempt must not count again.
-                    op.action.omit_access(view.state.level);
+                    op.action.omit_access();
                 }
                 op.write_with(out, |out, value| {
                     match (value.len() >= SHARED_BYTES_MIN).then(|| self.ops.shared_value(at)) {

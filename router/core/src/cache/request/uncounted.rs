@@ -1,9 +1,6 @@
 //! Repeats reads without counting them as accesses again.
 
-use ringhold_model::{
-    FeatureLevel,
-    wire::{Action, PointOptions},
-};
+use ringhold_model::wire::{Action, PointOptions};
 
 use crate::cache::operations::{Operations, Subject};
 
@@ -23,7 +20,7 @@ impl Operations for Uncounted<'_> {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         let mut action = self.reads.action(at)?;
-        action.omit_access(FeatureLevel::CURRENT);
+        action.omit_access();
         Some(action)
     }
 

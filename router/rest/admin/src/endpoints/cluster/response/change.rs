@@ -67,9 +67,7 @@ pub(in crate::endpoints::cluster) fn settings_schema(
 impl ClusterSettings {
     pub(in crate::endpoints::cluster) fn of(state: &ClusterState) -> Self {
         let entry = |field: Field| (field.name().to_owned(), field.plain(state.cluster_value(field)));
-        // A program may send the settings back, which would be refused during an upgrade if they included newer ones.
-        let known = Field::mapped().filter(|field| state.knows(*field));
-        Self { mapped: MappedSettings(known.map(entry).collect()), ..Self::from(&state.settings) }
+        Self { mapped: MappedSettings(Field::mapped().map(entry).collect()), ..Self::from(&state.settings) }
     }
 }
 

@@ -1,12 +1,11 @@
-//! Format version 2, which predates feature levels. It is still written for nodes and routers at level 0, where all
-//! newer fields are empty.
+//! Format version 2, which predates feature levels. Earlier releases wrote it while their cluster was at level 0.
 //!
-//! Unchanged types are imported from the current state. Before changing one of them, copy its old definition here, with
-//! conversions in both directions. Enums can be shared as long as variants are only appended.
+//! Unchanged types are imported from the current state. Before changing one of them, copy its old definition here.
+//! Enums can be shared as long as variants are only appended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::convert_values;
 use crate::{
@@ -23,8 +22,8 @@ use crate::{
 /// The version byte of this format.
 pub(super) const VERSION: u8 = 2;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ClusterState {
+#[derive(Deserialize)]
+pub(super) struct ClusterState {
     cluster: ClusterId,
     hash_seed: u64,
     #[serde(deserialize_with = "state::range_bits")]
@@ -45,8 +44,8 @@ pub(crate) struct ClusterState {
     answered: VecDeque<(RequestId, Outcome)>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Namespace {
+#[derive(Deserialize)]
+struct Namespace {
     name: String,
     generations: BTreeMap<Backend, Generation>,
     silent: BTreeMap<Backend, BTreeSet<u64>>,
@@ -77,40 +76,9 @@ impl From<ClusterState> for state::ClusterState {
     }
 }
 
-impl From<state::ClusterState> for ClusterState {
-    fn from(new: state::ClusterState) -> Self {
-        Self {
-            cluster: new.cluster,
-            hash_seed: new.hash_seed,
-            range_bits: new.range_bits,
-            applied: new.applied,
-            next_node: new.next_node,
-            nodes_changed_at: new.nodes_changed_at,
-            barrier_at: new.barrier_at,
-            nodes: new.nodes,
-            ranges: new.ranges,
-            plan: new.plan,
-            namespaces: convert_values(new.namespaces),
-            configs: new.configs,
-            default_backend: new.default_backend,
-            settings: new.settings,
-            keys: new.keys,
-            keys_changed_at: new.keys_changed_at,
-            answered: new.answered,
-        }
-    }
-}
-
 impl From<Namespace> for state::Namespace {
     fn from(old: Namespace) -> Self {
         let Namespace { name, generations, silent } = old;
         Self { name, generations, silent, quota: Quota::default() }
-    }
-}
-
-impl From<state::Namespace> for Namespace {
-    fn from(new: state::Namespace) -> Self {
-        let state::Namespace { name, generations, silent, quota: _ } = new;
-        Self { name, generations, silent }
     }
 }
