@@ -3,9 +3,8 @@
 //! The system's resolver runs on background threads, and the process keeps the last good addresses of each name. Every
 //! attempt to connect also starts a lookup, so a host that has moved is found as soon as DNS knows its new address.
 //!
-//! Reading order: `record` → `resolver` → `race` → `name_servers`.
+//! Reading order: `record` → `resolver` → `race`.
 
-mod name_servers;
 mod race;
 mod record;
 mod resolver;
@@ -25,11 +24,8 @@ use self::resolver::Resolver;
 /// The age at which [`keep_resolved`] repeats a lookup.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-static SYSTEM: LazyLock<Arc<Resolver>> = LazyLock::new(|| {
-    Resolver::new(|address| {
-        address.to_socket_addrs().map(Vec::from_iter).map_err(|error| name_servers::real_cause(address, error))
-    })
-});
+static SYSTEM: LazyLock<Arc<Resolver>> =
+    LazyLock::new(|| Resolver::new(|address| address.to_socket_addrs().map(Vec::from_iter)));
 
 /// Returns the last good addresses of `address` (`host:port`). If there are none yet, it waits up to `timeout` for them.
 ///

@@ -17,6 +17,10 @@ const QUICK_UNVERIFIED: Duration = Duration::from_millis(400);
 /// Words from the messages for `EAI_NONAME` and `EAI_NODATA` in glibc, musl and macOS. The standard library hides the codes.
 const NO_SUCH_NAME: [&str; 5] = ["not known", "No address", "does not resolve", "no usable address", "has no address"];
 
+/// The shortest time for which the C library waits for a name server. glibc reports the result of the last source that it
+/// has tried, so with `hosts: files dns myhostname`, only the duration tells a silent server from an unknown name.
+const SERVER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+
 /// The age up to which a result counts as current. Cluster DNS servers cache their records for as long.
 const CURRENT_AGE_MAX: Duration = Duration::from_secs(30);
 
@@ -50,13 +54,20 @@ struct Finished {
     error: Option<String>,
 }
 
+impl Finished {
+    /// Returns whether a name server has said that the name does not exist.
+    fn is_deletion(&self) -> bool {
+        let is_unknown = |error: &String| NO_SUCH_NAME.iter().any(|words| error.contains(words));
+        self.error.as_ref().is_some_and(is_unknown) && self.ended - self.began < SERVER_TIMEOUT_MIN
+    }
+}
+
 impl Record {
     pub(super) fn addresses(&self, accept: Accept) -> &[SocketAddr] {
         let is_current = |last: &Finished| last.error.is_none() && last.ended.elapsed() < CURRENT_AGE_MAX;
-        let is_deleted = |last: &Finished| last.error.as_deref().is_some_and(is_no_such_name);
         let is_usable = match accept {
             Accept::LastGood => true,
-            Accept::UnlessDeleted => !self.last.as_ref().is_some_and(is_deleted),
+            Accept::UnlessDeleted => !self.last.as_ref().is_some_and(Finished::is_deletion),
             Accept::Current => self.last.as_ref().is_some_and(is_current),
         };
         if is_usable { &self.addresses } else { &[] }
@@ -120,11 +131,6 @@ impl Record {
             _ => is_overdue.then(|| slow(address)),
         }
     }
-}
-
-/// Returns whether a lookup's error says that the name does not exist.
-pub(super) fn is_no_such_name(error: &str) -> bool {
-    NO_SUCH_NAME.iter().any(|words| error.contains(words))
 }
 
 pub(super) fn slow(address: &str) -> String {

@@ -137,10 +137,11 @@ async fn a_new_address_is_found_while_the_attempt_at_the_old_one_hangs() {
 
 #[test]
 fn a_backend_keeps_its_address_through_an_outage_but_not_once_its_name_is_deleted() {
-    let mut record = super::record::Record::default();
-    record.finish(Instant::now(), Ok(vec![host(1)]));
-    for (error, expected) in [("Temporary failure in name resolution", 1), ("Name or service not known", 0)] {
-        record.finish(Instant::now(), Err(io::Error::other(error)));
-        assert_eq!(record.addresses(Accept::UnlessDeleted).len(), expected, "{error}");
+    let (failure, unknown) = ("Temporary failure in name resolution", "Name or service not known");
+    for (error, seconds, expected) in [(failure, 0, 1), (unknown, 5, 1), (unknown, 0, 0)] {
+        let mut record = super::record::Record::default();
+        record.finish(Instant::now() - Duration::from_secs(10), Ok(vec![host(1)]));
+        record.finish(Instant::now() - Duration::from_secs(seconds), Err(io::Error::other(error)));
+        assert_eq!(record.addresses(Accept::UnlessDeleted).len(), expected, "{error} after {seconds} s");
     }
 }
