@@ -69,9 +69,8 @@ fn essential_peers(shared: &Shared) -> BTreeSet<String> {
     let mut essential: BTreeSet<_> = voters.collect();
     // After a restart of all nodes, only the configured addresses may still be right.
     if !shared.is_ready() {
-        essential.extend(
-            configured_addresses(shared).iter().choose_multiple(&mut rand::rng(), DRAWN_PEERS).into_iter().cloned(),
-        );
+        essential
+            .extend(configured_addresses(shared).iter().sample(&mut rand::rng(), DRAWN_PEERS).into_iter().cloned());
     }
     essential.extend(shared.diagnosis.foreign_peers.lock().iter().cloned());
     essential.extend(shared.diagnosis.mismatches.lock().keys().cloned());
@@ -84,7 +83,7 @@ fn choose(all: Vec<String>, essential: &BTreeSet<String>) -> Vec<String> {
         return all;
     }
     let (mut chosen, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|address| essential.contains(address));
-    chosen.extend(others.into_iter().choose_multiple(&mut rand::rng(), DRAWN_PEERS));
+    chosen.extend(others.into_iter().sample(&mut rand::rng(), DRAWN_PEERS));
     chosen
 }
 

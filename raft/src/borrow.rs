@@ -56,7 +56,7 @@ pub(crate) async fn fetch_state(shared: &Shared) {
     let others: Vec<NodeId> =
         shared.book.list().into_iter().map(|known| known.node).filter(|id| Some(*id) != me).collect();
     let mut polls = JoinSet::new();
-    for id in rand::seq::IteratorRandom::choose_multiple(others.into_iter(), &mut rand::rng(), POLLS_MAX) {
+    for id in rand::seq::IteratorRandom::sample(others.into_iter(), &mut rand::rng(), POLLS_MAX) {
         let Some(address) = shared.book.rpc_address(id) else { continue };
         let caller = shared.peers.to(&address, Channel::Control, Some(id));
         let request = WatchRequest { since: state.applied, timeout_ms: WAIT.as_millis() as u32 };

@@ -7,7 +7,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use openraft::error::ClientWriteError;
 use parking_lot::Mutex;
-use rand::{Rng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, seq::IndexedRandom as _};
 use ringhold_model::{
     FeatureLevel, NodeId,
     cluster::{Command, NodeState, Outcome, Proposal, Rejection, Reply, RequestId},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// An endless iterator over the pauses between retries.
 #[derive(Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Tests of the linearizability checker itself, including a comparison with a brute-force search.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use ringhold_harness::linear::judge::{Input, OPERATIONS_MAX, Operation, Output, Verdict, check, check_within};
 
 fn op(input: Input, output: Output, begin: u64, end: u64) -> Operation {

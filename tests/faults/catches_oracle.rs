@@ -1,6 +1,6 @@
 //! Tests of the oracle itself: it detects planted violations, and reports none for correct histories.
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 use ringhold_harness::oracle::{
     counters::Counters,
     races::{Attempt, Races},

@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use ringhold_harness::{
     oracle::{load::Load, options::Options},
     seeds,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use ringhold_harness::fleet::Fleet;
 use serde_json::json;
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
+use rand::{RngExt as _, rngs::StdRng, seq::SliceRandom as _};
 use ringhold_harness::resp::Value;
 use ringhold_router::simulated::Client as Router;
 

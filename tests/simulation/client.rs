@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{NamespaceId, wire::Condition};
 use ringhold_router::simulated::{Answer, Client as Router};
 use ringhold_rpc::Deadline;

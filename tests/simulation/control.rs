@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{
     NodeId,
     cluster::{Addresses, ClusterState, Command, Field, Reply, Seed, SettingsPatch},

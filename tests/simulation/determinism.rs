@@ -102,7 +102,7 @@ mod tests {
         time::{Duration, Instant, SystemTime},
     };
 
-    use rand::Rng as _;
+    use rand::RngExt as _;
 
     use super::*;
 

@@ -13,7 +13,7 @@ mod stores;
 mod stranded;
 mod zones;
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{NodeId, cluster::Command};
 use tokio::sync::oneshot;
 

@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{
     NamespaceId,
     cluster::{Command, Field},

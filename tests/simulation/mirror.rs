@@ -11,7 +11,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{Version, events::EventKind};
 use ringhold_router::simulated::{Answer, Client as Router, Notice, Position};
 use ringhold_rpc::Deadline;

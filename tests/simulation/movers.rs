@@ -7,7 +7,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use ringhold_router::simulated::{Answer, Client as Router};
 use ringhold_rpc::Deadline;
 

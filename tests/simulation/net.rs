@@ -17,7 +17,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, poll_fn};
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_rpc::{BoxedStream, Connector, Listener};
 
 use self::stream::SimulatedStream;

@@ -4,7 +4,7 @@
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use parking_lot::Mutex;
-use rand::{Rng as _, rngs::StdRng};
+use rand::{RngExt as _, rngs::StdRng};
 use ringhold_harness::linear::{
     judge::{Input, OPERATIONS_MAX, Operation},
     kinds::{Outcome, Place},

@@ -6,7 +6,7 @@ mod warm;
 
 use std::collections::BTreeSet;
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::fail_point::FailPoint;
 use ringhold_node::engine::CHUNK_BYTES;
 use ringhold_raft::simulated::CrashPoint;

@@ -121,7 +121,7 @@ fn register_unsynced(registry: &mut Registry, tiering: &Tiering) {
 impl EncodeMetric for Durations {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), fmt::Error> {
         for (backend, stats) in &self.0 {
-            let seconds = |us: u64| if us == u64::MAX { f64::MAX } else { us as f64 / 1e6 };
+            let seconds = |us: u64| if us == u64::MAX { f64::INFINITY } else { us as f64 / 1e6 };
             let buckets: Vec<(f64, u64)> = stats.times.iter().map(|&(us, count)| (seconds(us), count)).collect();
             let count = stats.times.iter().map(|(_, count)| count).sum();
             let labels = [("backend", *backend)];

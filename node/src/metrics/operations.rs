@@ -43,7 +43,7 @@ impl EncodeMetric for Durations {
 /// Returns each bucket's upper bound in seconds, with its non-cumulative count.
 fn buckets(operation: &OperationTimes) -> Vec<(f64, u64)> {
     let mut buckets: Vec<(f64, u64)> = BOUNDS_US.iter().map(|bound| (*bound as f64 / 1e6, 0)).collect();
-    buckets.push((f64::MAX, 0));
+    buckets.push((f64::INFINITY, 0));
     for (us, count) in &operation.times_us.0 {
         let at = BOUNDS_US.partition_point(|bound| bound < us);
         buckets[at].1 += count;

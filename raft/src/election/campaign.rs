@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use ringhold_model::{
     NodeId,
     fail_point::FailPoint,

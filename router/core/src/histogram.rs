@@ -41,7 +41,7 @@ impl TypedMetric for Histogram {
 
 impl EncodeMetric for Histogram {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let bounds = exponential_buckets(FIRST_BOUND_NS as f64 / 1e9, 2.0, BOUNDS as u16).chain([f64::MAX]);
+        let bounds = exponential_buckets(FIRST_BOUND_NS as f64 / 1e9, 2.0, BOUNDS as u16).chain([f64::INFINITY]);
         let (mut sum, mut buckets) = (Duration::ZERO, bounds.map(|bound| (bound, 0)).collect::<Vec<_>>());
         for counts in self.0.all() {
             sum += counts.sum;

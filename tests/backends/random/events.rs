@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use rand::{
-    Rng, SeedableRng,
+    RngExt, SeedableRng,
     rngs::StdRng,
     seq::{IndexedRandom, SliceRandom},
 };
@@ -202,7 +202,7 @@ impl Run {
         self.nodes.block_flushes(true);
         self.each(async |tenant| {
             if tenant.strategy == Strategy::Behind {
-                let keys: Vec<_> = KEYS.choose_multiple(&mut tenant.random, 8).copied().collect();
+                let keys: Vec<_> = KEYS.sample(&mut tenant.random, 8).copied().collect();
                 tenant.set_batch(&keys[..4], None).await;
                 tenant.set_batch(&keys[4..], Some(SHORT_TTL.as_secs())).await;
             }

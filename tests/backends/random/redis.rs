@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 use ringhold_harness::{
     oracle::items::{Change, Edit, Fact, Ttl, Written},
     resp::Value,

@@ -1,7 +1,7 @@
 //! A tenant's REST requests, and what their responses say about its keys.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use rand::Rng;
+use rand::RngExt;
 use reqwest::Method;
 use ringhold_harness::{
     oracle::items::{Change, Edit, Fact, Strategy, Ttl, Written},

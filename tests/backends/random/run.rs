@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::{FutureExt, future::join_all};
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use reqwest::Method;
 use ringhold_harness::{
     oracle::items::{Rules, Strategy},
@@ -115,7 +115,7 @@ impl Run {
     /// Checks every key. Only half of the values are read, so that later requests find the others only in their rows.
     pub async fn audit(&mut self) {
         self.insist("a complete listing", Tenant::list).await;
-        let keys: Vec<_> = KEYS.choose_multiple(&mut self.random, KEYS.len() / 2).copied().collect();
+        let keys: Vec<_> = KEYS.sample(&mut self.random, KEYS.len() / 2).copied().collect();
         self.insist("a read", async |tenant| tenant.get_batch(&keys).await).await;
     }
 

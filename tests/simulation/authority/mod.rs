@@ -17,7 +17,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId,
     cluster::{ClusterState, Command, Outcome, Proposal, RequestId},

@@ -1,7 +1,7 @@
 //! Three of five voters run, so the majority needs each of them, and two stop together. The first to finish its handover
 //! must keep its vote for the second, also while the cluster briefly has no leader.
 
-use rand::{Rng as _, seq::SliceRandom as _};
+use rand::{RngExt as _, seq::SliceRandom as _};
 
 use super::{Director, Ending};
 use crate::{determinism::now_ms, scenario::Trouble, world::World};

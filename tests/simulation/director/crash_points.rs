@@ -1,6 +1,6 @@
 //! Kills nodes right before or right after a write of their Raft store.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use ringhold_model::cluster::Command;
 use ringhold_rpc::Deadline;
 

@@ -1,6 +1,6 @@
 //! Replaces one node's data folder with an earlier copy or with an empty one, while the other voters have a leader.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{DOWN_MS, Director, SHORT_MS, operator::Newcomer};
 use crate::{convergence::convergence_problems, determinism::now_ms, scenario::Trouble, world::World};

@@ -2,7 +2,7 @@
 //! only that node. The node receives no new states, and its link to the leader heals first. If the scenario has leader
 //! changes, one happens during the isolation.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{Director, Ending};
 use crate::{control::Control, determinism::now_ms, hosts::HostId, scenario::Trouble, strike::both_ways, world::World};

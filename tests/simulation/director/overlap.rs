@@ -1,7 +1,7 @@
 //! Two faults that overlap: one node is paused, and a second one crashes at about the time the first one is reachable
 //! again. By then the second node has reported the first as unreachable, and that report stays valid after the crash.
 
-use rand::{Rng as _, seq::index::sample};
+use rand::{RngExt as _, seq::index::sample};
 
 use super::{Director, Ending};
 use crate::{convergence::convergence_problems, strike::both_ways, world::World};

@@ -1,6 +1,6 @@
 //! Crashes all nodes at once. A majority returns soon, and the others may be later than `reset_after_s`.
 
-use rand::{Rng as _, seq::SliceRandom as _};
+use rand::{RngExt as _, seq::SliceRandom as _};
 
 use super::{Director, Ending};
 use crate::{convergence::convergence_problems, world::World};

@@ -1,6 +1,6 @@
 //! Removes the leader by force, and kills it permanently during the change of voters.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 use ringhold_model::cluster::{Command, NodeState};
 
 use super::{Director, Ending};

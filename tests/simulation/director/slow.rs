@@ -1,6 +1,6 @@
 //! Grey failures: links, processors and disks that are slow or partly broken, without a crash.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{Director, Ending, LONG_MS};
 use crate::{control::Control, hosts::HostId, net::TOLERATED_MS, world::World};

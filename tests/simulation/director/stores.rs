@@ -1,6 +1,6 @@
 //! Makes one node's own store or the shared one sick. Half of these faults end with a power cut.
 
-use rand::{Rng as _, seq::IndexedRandom as _};
+use rand::{RngExt as _, seq::IndexedRandom as _};
 
 use super::{Director, Ending};
 use crate::{convergence::convergence_problems, determinism::now_ms, store::Sickness, world::World};

@@ -1,6 +1,6 @@
 //! Lets all nodes join, and then crashes or cuts off one whole zone after another.
 
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::{Director, Ending};
 use crate::{convergence::convergence_problems, scenario::Trouble, strike::both_ways, world::World};

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 /// The number of mutated inputs per target, which takes seconds in total. `RINGHOLD_CHANGES` overrides it.
 const CHANGES: usize = 2_000;

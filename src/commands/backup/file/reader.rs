@@ -116,7 +116,7 @@ impl Reader {
             .split_first_chunk()
             .map(|(length, block)| (u32::from_le_bytes(*length) as usize, block))
             .filter(|(length, _)| *length <= PAYLOAD_BYTES_MAX)
-            .and_then(|(length, block)| lz4_flex::decompress(block, length).ok());
+            .and_then(|(length, block)| lz4_flex::block::decompress(block, length).ok());
         Ok((kind, plain.ok_or_else(|| self.damaged("a block cannot be decompressed"))?))
     }
 

@@ -85,7 +85,7 @@ impl Writer {
 
     fn packed(&mut self, kind: u8, plain: &[u8]) -> anyhow::Result<()> {
         ensure!(plain.len() <= PAYLOAD_BYTES_MAX / 2, "an item is too large for a backup");
-        let mut payload = lz4_flex::compress_prepend_size(plain);
+        let mut payload = lz4_flex::block::compress_prepend_size(plain);
         if let Some(DataKey(key)) = &self.key {
             // The nonce is random, not a counter, because after `truncate` other bytes are encrypted at the same
             // position.

@@ -1,7 +1,7 @@
 //! The places where Redis clients keep an optional integer: a member of a structure, a lock or a counter. Each kind
 //! maps the checker's operations to its own commands, so that one checker covers them all.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::judge::{Input, Output};
 
@@ -69,7 +69,7 @@ impl Place {
     }
 
     /// Picks a random operation for `client`. `number` is a unique value to write.
-    pub fn draw(&self, random: &mut impl Rng, (client, number): (i64, i64)) -> Input {
+    pub fn draw(&self, random: &mut impl RngExt, (client, number): (i64, i64)) -> Input {
         use Input::{Delete, DeleteIf, Get, Increment, Set, SetIfAbsent};
         let inputs: &[Input] = match self.kind {
             Kind::Field | Kind::Score => {

@@ -3,7 +3,7 @@
 //! A sequence concentrates on one or two data types, so that its commands work on each other's data. Some commands get
 //! a key of another type, and some are *damaged*, which means that their arguments are randomly mutated.
 
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use super::{
     comparable::{DEADLINES_MS, TTL_STEP_SECONDS, is_comparable},

@@ -2,7 +2,7 @@
 
 use std::{collections::HashMap, iter::Peekable, sync::LazyLock, vec::IntoIter};
 
-use rand::{Rng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, rngs::StdRng, seq::IndexedRandom};
 
 use super::notation::{Command, Token, sections, tokens};
 
