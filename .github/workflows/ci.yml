@@ -20,7 +20,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
 
@@ -40,20 +40,20 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The upgrade test builds the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
 
       # The workspace's own crates are compiled again after each checkout, so the cache changes only with the dependencies.
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/ci-cache
           key: ci-${{ matrix.group }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/requirements.txt', '.github/workflows/ci.yml') }}
 
       # .ci/run installs Helm, actionlint and a current Compose with micromamba, and otherwise skips their checks.
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: ${{ runner.temp }}/bin/micromamba
           init-shell: none
@@ -80,7 +80,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
 
