@@ -1,4 +1,4 @@
-//! A replica's general path for replication messages: validates each message and applies it to the table.
+//! Validates each replication message at a replica, and applies it to the table.
 
 use std::{cell::Cell, sync::atomic::Ordering::Relaxed};
 

@@ -2,7 +2,7 @@
 //! at a replica, and handles the responses.
 //!
 //! ```text
-//! primary   gather ──── request ───▶ request ▶ appends, follow ▶ plan   replica
+//! primary   gather ──── request ───▶ request ▶ round ▶ follow ▶ plan   replica
 //!         responses ◀── response ────────┘
 //! ```
 //!
@@ -14,11 +14,10 @@
 //! - D1: a replica accepts a compressed record only if it has the record's dictionary.
 //! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
 //!
-//! Reading order: `gather`, `batch` → `request`, `scope` → `appends` → `follow` → `plan`, `needs` → `responses` →
+//! Reading order: `gather`, `batch` → `request`, `scope` → `round` → `follow` → `plan`, `needs` → `responses` →
 //! `gather_fills`, `chunk`, `loads` → `fill`, `reuse`, `inventory` → `replica_eviction` → `replicas`, `range_status`,
 //! `read_notes`, `dictionaries`.
 
-mod appends;
 pub(super) mod batch;
 pub(super) mod chunk;
 mod dictionaries;
@@ -37,4 +36,5 @@ pub(super) mod replicas;
 mod request;
 pub(super) mod responses;
 mod reuse;
+mod round;
 mod scope;
