@@ -1,18 +1,27 @@
-//! Records spans and exports them to an OpenTelemetry collector, as OTLP over HTTP in JSON.
+//! Records spans with the OpenTelemetry SDK, and exports them to a collector, as OTLP over HTTP in JSON.
 //!
-//! The exporter is hand-written, because the few span fields used here do not justify the dozen crates of the official
-//! one. A dedicated thread sends the spans in batches. Tracing never delays a request: spans that the collector rejects
-//! or cannot keep up with are dropped, and a failed export is logged.
+//! A dedicated thread sends the spans in batches. Tracing never delays a request: spans that the collector rejects or
+//! cannot keep up with are dropped.
 
-mod batch;
+mod collector;
 
-use std::{borrow::Cow, env, ffi::OsString, thread::JoinHandle, time::SystemTime};
+use std::{borrow::Cow, env, ffi::OsString, time::Duration};
 
 use anyhow::Context as _;
+use opentelemetry::{
+    Context, KeyValue, SpanId, TraceFlags, TraceId,
+    trace::{
+        Span as _, SpanContext, SpanKind, Status, TraceContextExt as _, TraceState, Tracer as _, TracerProvider as _,
+    },
+};
+use opentelemetry_otlp::{Protocol, RetryPolicy, SpanExporter, WithExportConfig as _, WithHttpConfig as _};
+use opentelemetry_sdk::{
+    Resource,
+    trace::{self as sdk, BatchConfigBuilder, BatchSpanProcessor, SdkTracer, SdkTracerProvider, SpanLimits},
+};
 use ringhold_rpc::trace::{self, Keeper, Kept, Kind, TraceContext, Value};
-use tokio::sync::mpsc::{Sender, channel};
 
-use self::batch::Collector;
+use self::collector::Collector;
 use crate::{
     build_info,
     settings::{Role, Sampler, TraceSettings, unsupported_trace_variables},
@@ -20,32 +29,15 @@ use crate::{
 
 /// The maximum number of spans waiting to be exported. Further spans are dropped.
 const QUEUED_SPANS_MAX: usize = 8_192;
+/// The maximum number of spans in one export request.
+const BATCH_SPANS_MAX: usize = 512;
+/// The longest time for which spans wait for a full batch.
+const BATCH_WAIT: Duration = Duration::from_secs(1);
+/// The timeout for the final batch, which delays the exit of the process.
+const FINAL_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The handle of the export thread. Dropping it flushes the remaining spans and joins the thread.
-pub(crate) struct Traces {
-    spans: Sender<Message>,
-    thread: Option<JoinHandle<()>>,
-}
-
-enum Message {
-    Ended(Ended),
-    /// The process is stopping, so the thread must flush and exit.
-    Last,
-}
-
-/// The recorded data of a span.
-#[derive(Debug)]
-struct Ended {
-    context: TraceContext,
-    parent: Option<u64>,
-    kind: Kind,
-    name: Cow<'static, str>,
-    begun: SystemTime,
-    ended: SystemTime,
-    notes: Vec<(&'static str, Value)>,
-    /// The error message, if the traced operation failed.
-    failure: Option<String>,
-}
+/// Exports the remaining spans when it is dropped.
+pub(crate) struct Traces(SdkTracerProvider);
 
 /// Starts recording and exporting spans, if a collector is configured.
 pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Option<Traces>> {
@@ -54,12 +46,34 @@ pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Opti
     for warning in unsupported_trace_variables(env::vars_os().filter_map(text)) {
         tracing::warn!("{warning}");
     }
-    let (sender, receiver) = channel(QUEUED_SPANS_MAX);
-    let collector = Collector::new(endpoint, settings, resource(&settings.attributes, role))?;
-    let thread = std::thread::Builder::new().name("traces".to_owned()).spawn(move || collector.run(receiver));
-    let thread = thread.context("the thread that sends traces cannot be started")?;
-    trace::keep(Box::new(Tracer { sampler: settings.sampler, spans: sender.clone() }));
-    Ok(Some(Traces { spans: sender, thread: Some(thread) }))
+    // Every option is set, because the SDK would read a missing one from the environment, past the settings.
+    let exporter = SpanExporter::builder()
+        .with_http()
+        .with_protocol(Protocol::HttpJson)
+        .with_endpoint(endpoint)
+        .with_timeout(settings.timeout)
+        .with_retry_policy(RetryPolicy::disabled())
+        .with_http_client(Collector::new(endpoint, settings)?)
+        .build()
+        .context("the exporter of traces cannot be created")?;
+    let batches = BatchConfigBuilder::default()
+        .with_max_queue_size(QUEUED_SPANS_MAX)
+        .with_max_export_batch_size(BATCH_SPANS_MAX)
+        .with_scheduled_delay(BATCH_WAIT);
+    let attributes = resource(&settings.attributes, role).into_iter().map(|(name, value)| KeyValue::new(name, value));
+    let provider = SdkTracerProvider::builder()
+        .with_span_processor(BatchSpanProcessor::new(exporter, batches.build()))
+        .with_sampler(sampler(settings.sampler))
+        .with_span_limits(SpanLimits::default())
+        .with_resource(Resource::builder_empty().with_attributes(attributes).build())
+        .build();
+    trace::keep(Box::new(Tracer(provider.tracer("ringhold"))));
+    Ok(Some(Traces(provider)))
+}
+
+fn sampler(Sampler { follows_parent, share }: Sampler) -> sdk::Sampler {
+    let by_share = sdk::Sampler::TraceIdRatioBased(share);
+    if follows_parent { sdk::Sampler::ParentBased(Box::new(by_share)) } else { by_share }
 }
 
 /// Returns the resource attributes: the configured ones, plus defaults that name the service, this run of it, and its host.
@@ -77,77 +91,52 @@ fn resource(given: &[(String, String)], role: Role) -> Vec<(String, String)> {
 
 impl Drop for Traces {
     fn drop(&mut self) {
-        // This fails only if the thread has already ended.
-        let _ = self.spans.blocking_send(Message::Last);
-        if let Some(thread) = self.thread.take() {
-            // If the thread panicked, the panic hook has already logged it.
-            let _ = thread.join();
-        }
+        // The collector's client logs a failed export.
+        let _ = self.0.shutdown_with_timeout(FINAL_BATCH_TIMEOUT);
     }
 }
 
-/// The tracer, which starts the spans that the sampler selects.
-struct Tracer {
-    sampler: Sampler,
-    spans: Sender<Message>,
-}
+/// The SDK's tracer, behind the interface that the other crates use.
+struct Tracer(SdkTracer);
 
 impl Keeper for Tracer {
     fn begin(&self, kind: Kind, name: Cow<'static, str>, parent: Option<TraceContext>) -> Option<Box<dyn Kept>> {
-        let trace = parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace);
-        let is_sampled = match parent {
-            Some(parent) if self.sampler.follows_parent => parent.is_sampled,
-            _ => is_in_share(trace, self.sampler.share),
+        let parent = parent.map_or_else(Context::new, |TraceContext { trace, span, is_sampled }| {
+            let flags = TraceFlags::default().with_sampled(is_sampled);
+            let parent = SpanContext::new(TraceId::from(trace), SpanId::from(span), flags, true, TraceState::NONE);
+            Context::new().with_remote_span_context(parent)
+        });
+        let kind = match kind {
+            Kind::Server => SpanKind::Server,
+            Kind::Client => SpanKind::Client,
         };
-        let begun = SystemTime::now();
-        let ended = Ended {
-            context: TraceContext { trace, span: rand::random::<u64>().max(1), is_sampled },
-            parent: parent.map(|parent| parent.span),
-            kind,
-            name,
-            begun,
-            ended: begun,
-            notes: Vec::new(),
-            failure: None,
-        };
-        is_sampled.then(|| Box::new(OpenSpan { span: Some(ended), spans: self.spans.clone() }) as Box<dyn Kept>)
+        let span = self.0.span_builder(name).with_kind(kind).start_with_context(&self.0, &parent);
+        span.is_recording().then(|| Box::new(OpenSpan(span)) as Box<dyn Kept>)
     }
-}
-
-/// Returns whether a trace is within the sampled fraction. It depends only on the trace id, so all processes decide
-/// alike.
-fn is_in_share(trace: u128, share: f64) -> bool {
-    let place = (trace as u64 >> 1) as f64 / (1u64 << 63) as f64;
-    place < share
 }
 
 /// A span in progress. Dropping it ends the span and queues it for export.
-struct OpenSpan {
-    /// The span's data, which is moved out on drop.
-    span: Option<Ended>,
-    spans: Sender<Message>,
-}
+struct OpenSpan(sdk::Span);
 
 impl Kept for OpenSpan {
     fn context(&self) -> TraceContext {
-        self.span.as_ref().expect("it is taken only by the end").context
+        let context = self.0.span_context();
+        TraceContext {
+            trace: u128::from_be_bytes(context.trace_id().to_bytes()),
+            span: u64::from_be_bytes(context.span_id().to_bytes()),
+            is_sampled: context.is_sampled(),
+        }
     }
 
     fn note(&mut self, name: &'static str, value: Value) {
-        self.span.iter_mut().for_each(|span| span.notes.push((name, value.clone())));
+        self.0.set_attribute(match value {
+            Value::Text(text) => KeyValue::new(name, text),
+            Value::Number(number) => KeyValue::new(name, number),
+        });
     }
 
     fn fail(&mut self, why: String) {
-        self.span.iter_mut().for_each(|span| span.failure = Some(why.clone()));
-    }
-}
-
-impl Drop for OpenSpan {
-    fn drop(&mut self) {
-        if let Some(span) = self.span.take() {
-            // Drop the span if the queue is full, because the collector is not keeping up.
-            let _ = self.spans.try_send(Message::Ended(Ended { ended: SystemTime::now(), ..span }));
-        }
+        self.0.set_status(Status::error(why));
     }
 }
 
@@ -157,9 +146,9 @@ mod tests {
 
     #[test]
     fn a_sampler_keeps_its_share_and_follows_what_a_trace_began_with_where_it_is_to() {
-        let (spans, _receiver) = channel(1);
         let kept = |follows_parent, share, parent| {
-            let begins = Tracer { sampler: Sampler { follows_parent, share }, spans: spans.clone() };
+            let provider = SdkTracerProvider::builder().with_sampler(sampler(Sampler { follows_parent, share }));
+            let begins = Tracer(provider.build().tracer("test"));
             (0..1_000).filter(|_| begins.begin(Kind::Server, "a".into(), parent).is_some()).count()
         };
         assert_eq!((kept(true, 0.0, None), kept(true, 1.0, None)), (0, 1_000));

@@ -53,7 +53,7 @@ async fn a_request_is_one_trace_from_the_client_to_the_backend() {
     for span in [&router, &node, &backend] {
         let time = |name: &str| span[name].as_str().expect("a text").parse::<u64>().expect("a number");
         assert!(time("startTimeUnixNano") > 0 && time("endTimeUnixNano") >= time("startTimeUnixNano"), "{span}");
-        assert!(span["status"].is_null() && !span.to_string().contains("secret-name"), "{span}");
+        assert!(span["status"]["code"] == 0 && !span.to_string().contains("secret-name"), "{span}");
     }
     assert_eq!(collector.named("POST /api/cache/set").len(), 1, "the client did not ask for the first one");
 
