@@ -13,41 +13,39 @@ use std::{
 
 use libmimalloc_sys as mi;
 
-/// The index of mimalloc's `purge_delay` option: the milliseconds after which freed pages are returned to the system.
-const PURGE_DELAY: mi::mi_option_t = 15;
-/// The mimalloc options to set, with their values. They are given by index, because the bindings do not name them.
-const OPTIONS: [(mi::mi_option_t, c_long); 4] = [
+/// The mimalloc options to set, with their values.
+const OPTIONS: [(mi::mi_option_t, c_long); 5] = [
     // Return freed pages after 100 ms. With no delay, the buffers of every batch would cause page faults. With
     // mimalloc's default of one second, a cache whose value sizes shift would hold both the old pages and the new ones.
-    (PURGE_DELAY, 100),
+    (mi::mi_option_purge_delay, 100),
+    (mi::mi_option_arena_purge_mult, 1),
     // The other options limit the pages that each thread keeps per size class, which other threads cannot fill. With
     // them, 64 threads that fill a cache with shifting value sizes retain 90 MiB, against 300 MiB with the defaults.
     //
-    // generic_collect: a thread frees its empty pages after this many slow-path allocations (default 10,000).
-    (34, 1_000),
-    // page_reclaim_on_free: a thread does not reclaim an abandoned page when it frees a block in it.
-    (35, -1),
-    // page_full_retain: a thread retains no full pages (default 2).
-    (36, 0),
+    // A thread frees its empty pages after this many slow-path allocations (default 10,000).
+    (mi::mi_option_generic_collect, 1_000),
+    // A thread that frees a block in an abandoned page reclaims that page only if it has none of that size class.
+    // `page_reclaim_on_free` would forbid it altogether, but mimalloc reads that option before `main` starts.
+    (mi::mi_option_page_max_reclaim, 0),
+    // A thread retains no full pages (default 2).
+    (mi::mi_option_page_full_retain, 0),
 ];
 /// The interval at which an otherwise idle process returns freed pages to the system.
 const PURGE_EVERY: Duration = Duration::from_secs(1);
 /// The alignment in bytes that mimalloc guarantees for every block of at least this size.
 const ALIGNED: usize = 16;
 
-/// A mimalloc wrapper that uses the plain allocation functions whenever their alignment suffices. The bindings'
-/// `MiMalloc` always uses the aligned ones, which add seven bytes before choosing the size class, so an item of 192
-/// bytes would take 224.
+/// A mimalloc wrapper that uses the plain allocation functions whenever their alignment suffices. The aligned
+/// ones may choose a larger size class than the engine charges for.
 #[derive(Debug)]
 pub(crate) struct Allocator;
 
 /// Configures the allocator. Must be called before any thread is started.
 pub(crate) fn prepare() {
     for (option, value) in OPTIONS {
-        // SAFETY: this only sets a number, and a test checks that each index is the intended option.
+        // SAFETY: this only sets a number.
         unsafe { mi::mi_option_set(option, value) }
     }
-    use_small_pages();
 }
 
 /// Starts a thread that periodically returns freed pages to the system. A process that stores items needs it: mimalloc
@@ -74,19 +72,8 @@ pub(crate) fn purge() {
 /// Delays the return of freed pages to the system, in a process that stores no items. The next request then reuses
 /// those pages without page faults.
 pub(crate) fn keep_freed_pages() {
-    // SAFETY: this only sets a number, and a test checks that the index is the intended option.
-    unsafe { mi::mi_option_set(PURGE_DELAY, 1_000) }
-}
-
-/// Disables transparent huge pages for this process.
-///
-/// mimalloc requests huge pages where the system allows it. Touching one byte then commits 2 MiB, so an idle node takes
-/// 47 MiB instead of 4. The kernel also refills the parts of a huge page that mimalloc has returned. mimalloc has its
-/// own option for this, but reads it before `main` starts, so this program cannot set it.
-fn use_small_pages() {
-    #[cfg(target_os = "linux")]
-    // An error is ignored, because a kernel without this call has no transparent huge pages either.
-    let _ = rustix::thread::disable_transparent_huge_pages(true);
+    // SAFETY: this only sets a number.
+    unsafe { mi::mi_option_set(mi::mi_option_purge_delay, 1_000) }
 }
 
 const fn is_plain(size: usize, align: usize) -> bool {
@@ -180,26 +167,6 @@ mod tests {
     }
 
     #[test]
-    fn the_options_are_those_that_are_meant() {
-        // The bindings do not name these options, so verify each index through the names or default values of the
-        // options next to it.
-        // SAFETY: this only reads a number.
-        let default = |option| unsafe { mi::mi_option_get(option) };
-        assert_eq!(mi::mi_option_use_numa_nodes, 16, "follows purge_delay");
-        assert_eq!((default(32), default(33)), (0, 0), "those of guarded pages, before generic_collect");
-        assert_eq!(
-            (default(37), default(41), default(42)),
-            (4, -1, 32),
-            "page_max_candidates, and two of the next six"
-        );
-        assert_eq!(mi::_mi_option_last, 47);
-        prepare();
-        for (option, value) in OPTIONS {
-            assert_eq!(default(option), value, "{option}");
-        }
-    }
-
-    #[test]
     #[cfg(target_os = "linux")]
     fn freed_pages_go_back_although_nothing_else_is_freed() {
         const BYTES: usize = 256 << 20;
@@ -221,7 +188,6 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn no_page_is_huge() {
-        prepare();
         assert_eq!(rustix::thread::transparent_huge_pages_are_disabled(), Ok(true));
     }
 }

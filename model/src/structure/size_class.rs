@@ -1,7 +1,7 @@
 //! The size classes to which the allocator (mimalloc) rounds allocations.
 
 /// Rounds `bytes` up to mimalloc's size class: multiples of 16 up to 128, then four classes per doubling, and multiples
-/// of 64 KiB from 1 MiB up.
+/// of 64 KiB from 1 MiB up. Between 80 KiB and 1 MiB this is an upper bound, because such blocks have pages of their own.
 #[inline]
 pub fn size_class(bytes: u64) -> u64 {
     const HUGE: u64 = 1 << 20;

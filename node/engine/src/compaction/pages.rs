@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use ringhold_model::structure::{Relocator, size_class};
 
 /// The largest size class for each page size, with that page size. Larger allocations have pages of their own.
-const PAGE_BYTES: [(u32, u32); 3] = [(10 << 10, 64 << 10), (80 << 10, 512 << 10), (512 << 10, 4 << 20)];
+const PAGE_BYTES: [(u32, u32); 2] = [(10 << 10, 64 << 10), (80 << 10, 512 << 10)];
 /// A page is sparse if less than this many eighths of it are used. The allocator refills only such pages.
 const SPARSE_EIGHTHS: u32 = 7;
 /// The partly used pages that each size class is expected to have, because threads are filling them.
