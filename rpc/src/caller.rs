@@ -95,45 +95,27 @@ impl Caller {
     ///
     /// Dropping the future cancels the call. A request that has not been sent by then is not executed.
     pub async fn call(&self, method: Method, body: impl AsRef<[u8]>, deadline: Deadline) -> Result<Bytes, CallError> {
-        let write = |out: &mut Vec<u8>| {
+        let write = |out: &mut Vec<u8>, _: &mut Splices| {
             out.extend_from_slice(body.as_ref());
             Ok(())
         };
-        self.start(method, (deadline, None), write)?.await
+        self.start((method, None), (deadline, None), write)?.await
     }
 
-    /// Starts a call and returns at once. `write` must append the request's body to the given buffer.
+    /// Starts a call and returns at once. With `queueing`, the call waits for a full link in its tenant's queue.
+    ///
+    /// `write` must append the request's body to the given buffer. It may leave large values out of the buffer and add
+    /// them to the [`Splices`], each with its offset in the buffer. They are then sent without being copied.
     ///
     /// If there is no response by `slow_at`, [`PendingCall::poll_progress`] reports the call as slow. That needs no
     /// extra timer, because the connection's task checks `slow_at` along with the deadlines.
     pub fn start(
         &self,
-        method: Method,
-        (deadline, slow_at): (Deadline, Option<Instant>),
-        write: impl FnOnce(&mut Vec<u8>) -> Result<(), WireError>,
-    ) -> Result<PendingCall, CallError> {
-        self.start_spliced(method, (deadline, slow_at), |out, _| write(out))
-    }
-
-    /// Like [`Caller::start`], but `write` may leave large values out of the buffer and add them to the [`Splices`], each
-    /// with its offset in the buffer. They are then sent without being copied.
-    pub fn start_spliced(
-        &self,
-        method: Method,
+        (method, queueing): (Method, Option<Queueing>),
         (deadline, slow_at): (Deadline, Option<Instant>),
         write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
     ) -> Result<PendingCall, CallError> {
-        Link::start(&self.0.link, (method, None), (deadline, slow_at), write)
-    }
-
-    /// Like [`Caller::start_spliced`], for a call that waits for a full link in its tenant's queue.
-    pub fn start_queued(
-        &self,
-        (method, queueing): (Method, Queueing),
-        (deadline, slow_at): (Deadline, Option<Instant>),
-        write: impl FnOnce(&mut Vec<u8>, &mut Splices) -> Result<(), WireError>,
-    ) -> Result<PendingCall, CallError> {
-        Link::start(&self.0.link, (method, Some(queueing)), (deadline, slow_at), write)
+        Link::start(&self.0.link, (method, queueing), (deadline, slow_at), write)
     }
 
     /// Like [`Caller::call`], but encodes `request` directly into the send buffer.
@@ -143,7 +125,7 @@ impl Caller {
         request: &Req,
         deadline: Deadline,
     ) -> Result<Bytes, CallError> {
-        self.start(method, (deadline, None), |out| encode_onto(request, out))?.await
+        self.start((method, None), (deadline, None), |out, _| encode_onto(request, out))?.await
     }
 
     /// Encodes `request`, waits for the response, and decodes it into an owned value.

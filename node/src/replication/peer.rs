@@ -245,7 +245,7 @@ impl Peer {
         }
         self.shared.replication.base.pace.note_activity();
         let call =
-            self.caller.start_spliced(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out, splices| {
+            self.caller.start((Method::Replicate, None), (Deadline::after(REQUEST_TIMEOUT), None), |out, splices| {
                 shared.iter().for_each(|(at, record)| splices.push(out.len() + at, record.clone()));
                 out.extend_from_slice(body);
                 Ok(())

@@ -59,8 +59,8 @@ impl ReadNotes {
         for (to, Batch { notes, .. }) in self.unsent.extract_if(.., |_, batch| batch.tick(peers)) {
             let Some(peer) = state.nodes.get(&to) else { continue };
             let caller = callers.to(&peer.addresses.rpc, Channel::Data, Some(to));
-            let call =
-                caller.start(Method::ReadNotes, (Deadline::after(TIMEOUT), None), |out| encode_onto(&notes, out));
+            let call = caller
+                .start((Method::ReadNotes, None), (Deadline::after(TIMEOUT), None), |out, _| encode_onto(&notes, out));
             self.in_flight.extend(call.ok().map(|call| (to, call)));
         }
     }

@@ -85,7 +85,7 @@ async fn spliced_values_arrive_in_their_own_requests(net: Net) {
     let server = net.serve(&service).await;
     let caller = net.caller(&server.address);
     let start = |value: &Bytes| {
-        caller.start_spliced(ECHO, (soon(), None), |out, splices| {
+        caller.start((ECHO, None), (soon(), None), |out, splices| {
             out.push(b'<');
             splices.push(out.len(), value.clone());
             out.push(b'|');
@@ -174,8 +174,9 @@ async fn a_slow_call_is_told_and_answered_later(net: Net) {
     let server = net.serve(&service).await;
     let caller = net.caller(&server.address);
     let slow_at = Some(Instant::now() + Duration::from_millis(5));
-    let mut call =
-        caller.start(GATED, (soon(), slow_at), |out| wire::encode_onto(&[7u8, 0, 0, 0, 0, 0, 0, 0], out)).unwrap();
+    let mut call = caller
+        .start((GATED, None), (soon(), slow_at), |out, _| wire::encode_onto(&[7u8, 0, 0, 0, 0, 0, 0, 0], out))
+        .unwrap();
     assert!(matches!(poll_fn(|cx| call.poll_progress(cx)).await, Progress::Slow));
     service.gate.send_replace(0);
     let Progress::Over(answer) = poll_fn(|cx| call.poll_progress(cx)).await else { panic!("told twice") };
@@ -187,7 +188,7 @@ async fn a_call_that_would_miss_its_deadline_in_the_queue_is_shed(net: Net) {
     let service = TestService::new();
     let server = net.serve(&service).await;
     let caller = net.caller_with(CallerOptions { shed_calls_min: 1, ..CallerOptions::new(&server.address, hello()) });
-    let waiting = caller.start(NEVER, (soon(), None), |_| Ok(())).unwrap();
+    let waiting = caller.start((NEVER, None), (soon(), None), |_, _| Ok(())).unwrap();
     let end = soon();
     while caller.call(ECHO, "", Deadline::after(Duration::from_nanos(1))).await != Err(CallError::Overloaded) {
         assert!(!end.has_passed(), "never refused");
@@ -280,7 +281,7 @@ async fn small_calls_wait_one_turn_for_others_and_one_that_is_alone_does_not() {
         let server = net.serve(&service).await;
         let caller = net.caller(&server.address);
         caller.call(ECHO, b"connects", soon()).await.unwrap();
-        let start = |caller: &ringhold_rpc::Caller| caller.start(ECHO, (soon(), None), |_| Ok(())).unwrap();
+        let start = |caller: &ringhold_rpc::Caller| caller.start((ECHO, None), (soon(), None), |_, _| Ok(())).unwrap();
         let calls: Vec<_> = (0..first).map(|_| start(&caller)).collect();
         // Spawning twice delays this call until the connection's task has run once. If that task wrote to the server,
         // the server's task has run by then too.

@@ -80,7 +80,7 @@ impl Fixture {
     /// Starts a call, and splices the second half of its body.
     fn call(&self, method: Method, body: &[u8], may_shed: bool) -> PendingCall {
         let (copied, shared) = body.split_at(body.len() / 2);
-        let call = self.caller.start_spliced(method, (Deadline::after(TIMEOUT), None), |out, splices| {
+        let call = self.caller.start((method, None), (Deadline::after(TIMEOUT), None), |out, splices| {
             out.extend_from_slice(copied);
             splices.push(out.len(), Bytes::copy_from_slice(shared));
             Ok(())
@@ -103,7 +103,7 @@ impl Fixture {
         };
         let queueing = Queueing { share: Share(bytes as u64), may_shed: true, clients_hang_up: false };
         let (start, times) = (Instant::now(), (Deadline::after(TIMEOUT), None));
-        let call = self.caller.start_queued((method, queueing), times, |out, _| {
+        let call = self.caller.start((method, Some(queueing)), times, |out, _| {
             out.extend_from_slice(&body);
             Ok(())
         })?;

@@ -82,7 +82,7 @@ async fn moves(tls: Option<Arc<Tls>>) {
         let service = Arc::new(ThreadNames(is_open));
         let _ = serve_connection(stream, hello, service, ServeLimits::default(), CancellationToken::new()).await;
     }));
-    let waiting = caller.start(GATED, (soon(), None), |_| Ok(())).unwrap();
+    let waiting = caller.start((GATED, None), (soon(), None), |_, _| Ok(())).unwrap();
     assert_eq!(caller.call(ECHO, [], soon()).await.unwrap(), "old");
 
     move_both(&new);
@@ -94,7 +94,7 @@ async fn moves(tls: Option<Arc<Tls>>) {
     for worker in [&old, &new].repeat(20) {
         let calls = [(); 8].map(|()| {
             caller
-                .start(ECHO, (soon(), None), |out| {
+                .start((ECHO, None), (soon(), None), |out, _| {
                     out.extend([0; 100_000]);
                     Ok(())
                 })

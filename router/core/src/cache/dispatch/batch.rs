@@ -83,7 +83,7 @@ impl Batch<'_> {
         };
         let mut is_new = true;
         let times = (self.scope.deadline, Some(slow_at));
-        let call = connection.data.start_queued((method, queueing), times, |out, splices| {
+        let call = connection.data.start((method, Some(queueing)), times, |out, splices| {
             if matches!(method, Method::PointWith | Method::PointAndBackends) {
                 out.push(options);
             }

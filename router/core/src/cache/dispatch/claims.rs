@@ -62,7 +62,8 @@ impl Dispatcher {
         let primary = route.primary.ok_or(CallError::Lost)?;
         let (deadline, epoch, views) = (Deadline::after(WAIT_MAX), route.epoch, self.view.clone());
         let connection = self.nodes.connection(view, primary)?;
-        let call = connection.waits.start(Method::ClaimEnd, (deadline, None), |out| encode_onto(&request, out))?;
+        let call =
+            connection.waits.start((Method::ClaimEnd, None), (deadline, None), |out, _| encode_onto(&request, out))?;
         let has_moved = async move {
             loop {
                 let view = views.load_full();

@@ -191,7 +191,7 @@ impl<'a> Fence<'a> {
         let view = self.dispatcher.view.load();
         let start = |node| {
             let connection = self.dispatcher.nodes.connection(&view, node)?;
-            connection.data.start(Method::Fence, (deadline, None), |out| encode_onto(&self.request, out))
+            connection.data.start((Method::Fence, None), (deadline, None), |out, _| encode_onto(&self.request, out))
         };
         let primaries = primaries(&view);
         let others = view.active_nodes().filter(|node| !primaries.contains(&(*node, view.incarnation(*node))));
