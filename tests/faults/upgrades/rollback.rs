@@ -12,12 +12,17 @@ use serde_json::json;
 use super::{PLAN, PREVIOUS, release};
 use crate::ground::Ground;
 
+/// Returns the setting of a node's storage engine. The cluster uses both, because the old release must read both again.
+fn store(node: usize) -> (String, String) {
+    ("RINGHOLD_STORE".into(), ["redb", "sled"][node % 2].into())
+}
+
 /// Restarts the nodes one after another with this binary and this value of `RINGHOLD_FEATURE_LEVEL`.
 async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
     ground.fleet.binary = binary.into();
     for number in 0..PLAN.nodes {
         assert_eq!(ground.fleet.terminate(number).code(), Some(0));
-        ground.fleet.members[number].environment = vec![("RINGHOLD_FEATURE_LEVEL".into(), level.into())];
+        ground.fleet.members[number].environment = vec![store(number), ("RINGHOLD_FEATURE_LEVEL".into(), level.into())];
         ground.restart(number).await;
         ground.wait_settled().await;
     }
@@ -28,7 +33,11 @@ async fn roll(ground: &mut Ground, binary: &Path, level: &str) {
 async fn an_upgrade_from_09923943_can_be_rolled_back_only_while_the_level_is_held() {
     let level = FeatureLevel::OLDEST;
     let (old, new, held) = (release(PREVIOUS), Path::new(binary()), level.to_string());
-    let mut ground = Ground::start_prepared(PLAN, &[], |fleet| fleet.binary = old.clone()).await;
+    let mut ground = Ground::start_prepared(PLAN, &[], |fleet| {
+        fleet.binary = old.clone();
+        fleet.members.iter_mut().enumerate().for_each(|(number, member)| member.environment.push(store(number)));
+    })
+    .await;
     ground.fleet.binary = new.into();
     ground.fleet.replace_router(0, &[]).await;
     let api = ground.fleet.api();
