@@ -1,8 +1,7 @@
 //! Decides when a voter becomes a candidate, and when a leader steps down.
 //!
 //! openraft 0.9 counts the votes, but its election timer is disabled and replaced by this module. It lacks a pre-vote,
-//! a quorum check, and a way to replace a slow leader. openraft 0.10 has the first two, but does not prefer a
-//! low-latency leader, and its messages differ, so a rolling upgrade to it is not possible.
+//! a quorum check, and a way to replace a slow leader. ADR 57 says why openraft 0.10 is not used.
 //!
 //! ```text
 //! Raft messages  ──→ HeardLeader  is there a leader?         ──→ campaign  runs a pre-vote, then openraft's election
