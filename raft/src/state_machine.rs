@@ -8,7 +8,8 @@ use std::{io::Cursor, sync::Arc};
 use openraft::{
     AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError, storage::RaftStateMachine,
 };
-use ringhold_model::cluster::ClusterState;
+use ringhold_model::{FeatureLevel, cluster::ClusterState};
+use tokio::sync::watch;
 
 use crate::{
     snapshot::{SnapshotStore, Snapshots, Stored},
@@ -35,6 +36,8 @@ pub(crate) struct SnapshotBuilder<S> {
     membership: StoredMembership,
     snapshots: S,
     durability: Durability,
+    /// The states that this node applies later.
+    applied: watch::Receiver<Arc<ClusterState>>,
 }
 
 impl<S: SnapshotStore> StateMachine<S> {
@@ -121,6 +124,7 @@ impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
             membership: self.membership.clone(),
             snapshots: self.snapshots.clone(),
             durability: self.durability.clone(),
+            applied: self.view.subscribe_own(),
         }
     }
 
@@ -149,6 +153,11 @@ impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
 
 impl<S: SnapshotStore> RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder<S> {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
+        // Below the floor, the node may have to go back to a release that cannot read this release's snapshots.
+        let is_readable = |state: &Arc<ClusterState>| !state.is_formed() || state.level >= FeatureLevel::OLDEST;
+        if let Err(stopped) = self.applied.wait_for(is_readable).await.map(drop) {
+            return Err(StorageIOError::write_snapshot(None, AnyError::new(&stopped)).into());
+        }
         let (index, term) = self.last_applied.map_or((0, 0), |id| (id.index, id.leader_id.term));
         let meta = SnapshotMeta {
             last_log_id: self.last_applied,
@@ -180,4 +189,34 @@ fn failed_read(error: &StoreError) -> StorageError {
 
 fn failed_write(error: &StoreError) -> StorageError {
     StorageIOError::write_snapshot(None, AnyError::new(error)).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ringhold_model::ClusterId;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn no_snapshot_is_written_until_the_cluster_reaches_the_oldest_level() {
+        let (folder, view) = (tempfile::tempdir().unwrap(), Arc::<View>::default());
+        let snapshots = Snapshots::open(folder.path()).unwrap();
+        let mut machine = StateMachine::open(snapshots, None, Durability::default(), Arc::clone(&view)).unwrap();
+        let publish = |level| {
+            let mut state = ClusterState::default();
+            (state.cluster, state.level) = (ClusterId(1), level);
+            view.publish_own(&Arc::new(state));
+        };
+        let mut builder = machine.get_snapshot_builder().await;
+
+        publish(FeatureLevel(FeatureLevel::OLDEST.0 - 1));
+        assert!(tokio::time::timeout(Duration::from_secs(60), builder.build_snapshot()).await.is_err());
+        assert!(machine.get_current_snapshot().await.unwrap().is_none());
+
+        publish(FeatureLevel::OLDEST);
+        builder.build_snapshot().await.unwrap();
+        assert!(machine.get_current_snapshot().await.unwrap().is_some());
+    }
 }
