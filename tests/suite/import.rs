@@ -157,6 +157,16 @@ async fn items_are_taken_in_every_layout_and_encoding() {
 }
 
 #[tokio::test]
+async fn utf_16_without_a_byte_order_mark_is_refused_with_its_cause() {
+    for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+        let body: Vec<u8> = r#"{"key": "a", "value": 1}"#.encode_utf16().flat_map(to_bytes).collect();
+        let answer = import(&shared::api(), body).await;
+        answer.refused(400, "malformed_json");
+        assert!(answer.text.contains("UTF-16 without a byte order mark"), "{}", answer.text);
+    }
+}
+
+#[tokio::test]
 async fn what_expired_since_the_export_stays_away() {
     let api = shared::api();
     let item =

@@ -22,7 +22,12 @@ use std::{
 use axum::body::Body;
 use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use http_body_util::BodyExt;
-use ringhold_model::{Generation, NamespaceId, config::Backend, text::Decoder, wire::Condition};
+use ringhold_model::{
+    Generation, NamespaceId,
+    config::Backend,
+    text::{Decoder, Encoding, NotText},
+    wire::Condition,
+};
 use ringhold_router_core::{
     cache::{self, Evicted, Evictions, Permission, Reach, Scope},
     usage::{self, Reservation},
@@ -225,6 +230,12 @@ impl<'c> Import<'c> {
             match frame {
                 Some(Ok(frame)) => match frame.data_ref() {
                     Some(bytes) => {
+                        if received == 0 && Encoding::of(bytes).0 == Encoding::UnmarkedUtf16 {
+                            return Err(ApiError::Malformed(format!(
+                                "The body cannot be read, because {}",
+                                NotText::UnmarkedUtf16
+                            )));
+                        }
                         received += bytes.len() as u64;
                         splitter.feed(&decoder.decode(bytes));
                     }
