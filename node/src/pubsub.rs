@@ -81,14 +81,11 @@ pub(crate) fn call(base: &Arc<Base>, pubsub: &Arc<PubSub>, call: Call<'_>) -> Ha
             pubsub.0.lock().mailboxes.remove(&mailbox);
             call.reply.write(&FeedReply::default())
         }
-        PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey(None)),
-        PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(Some(&namespace))),
-        PubSubRequest::Listen { feed: mailbox, from, wait_ms } => {
-            return listen(base, pubsub, (mailbox, from), wait_ms, false);
-        }
+        PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(&namespace)),
         PubSubRequest::ListenMovable { feed: mailbox, from, wait_ms } => {
-            return listen(base, pubsub, (mailbox, from), wait_ms, true);
+            return listen(base, pubsub, (mailbox, from), wait_ms);
         }
+        PubSubRequest::RetiredListen | PubSubRequest::RetiredSurvey => return Handled::Failed(Fault::Malformed),
     };
     written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
 }
@@ -97,15 +94,8 @@ fn publish_reply(base: &Base, receivers: Option<&[u64]>) -> PublishReply {
     PublishReply { view: *base.applied_index().borrow(), receivers: receivers.map(|each| each.iter().sum()) }
 }
 
-fn listen(
-    base: &Arc<Base>,
-    pubsub: &Arc<PubSub>,
-    (mailbox, from): (u64, u64),
-    wait_ms: u32,
-    is_movable: bool,
-) -> Handled {
+fn listen(base: &Arc<Base>, pubsub: &Arc<PubSub>, (mailbox, from): (u64, u64), wait_ms: u32) -> Handled {
     let (base, pubsub, wait) = (base.clone(), pubsub.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
-    pubsub.0.lock().mailboxes.entry(mailbox).and_modify(|mailbox| mailbox.is_movable = is_movable);
     Handled::later(async move {
         let messages = pubsub.listen(&base.control.lease(), (mailbox, from), wait).await;
         let all = || messages.iter().flatten().map(|published| &**published);
@@ -115,24 +105,15 @@ fn listen(
             payload: (&*message.payload).into(),
         });
         let response = FeedReply { is_open: messages.is_some(), messages: borrowed.collect() };
-        let encoded = match is_movable {
-            true => encode(&MovableFeedReply {
-                feed: response,
-                ids: all().map(|(id, _)| *id).collect(),
-                is_leaving: base.is_leaving(),
-            }),
-            false => encode(&response),
-        };
-        encoded.map_err(|_| Fault::Malformed)
+        let ids = all().map(|(id, _)| *id).collect();
+        encode(&MovableFeedReply { feed: response, ids, is_leaving: base.is_leaving() }).map_err(|_| Fault::Malformed)
     })
 }
 
 impl PubSub {
     /// Returns whether a router has yet to move its subscribers away from this node.
     pub(crate) fn has_movable_mailboxes(&self) -> bool {
-        let is_awaited = |mailbox: &Mailbox| {
-            mailbox.is_movable && mailbox.has_subscribers() && mailbox.polled_at.elapsed() < STALL_TIMEOUT
-        };
+        let is_awaited = |mailbox: &Mailbox| mailbox.has_subscribers() && mailbox.polled_at.elapsed() < STALL_TIMEOUT;
         self.0.lock().mailboxes.values().any(is_awaited)
     }
 
@@ -254,8 +235,8 @@ impl State {
         Some(mailbox)
     }
 
-    /// Returns the subscribed topics of one namespace or of all, each with its number of clients across all mailboxes.
-    fn survey(&self, namespace: Option<&str>) -> Vec<(Topic, u64)> {
+    /// Returns the subscribed topics of a namespace, each with its number of clients across all mailboxes.
+    fn survey(&self, namespace: &str) -> Vec<(Topic, u64)> {
         let mut all: HashMap<Topic, u64> = HashMap::new();
         for (topic, clients) in self.mailboxes.values().flat_map(|mailbox| mailbox.topics(namespace)) {
             *all.entry(topic).or_default() += clients;

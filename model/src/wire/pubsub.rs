@@ -37,25 +37,17 @@ pub enum PubSubRequest<'a> {
         /// The topics that changed, each with its number of subscribed clients. 0 removes the subscription.
         topics: Vec<(Topic, u64)>,
     },
-    /// Long-polls a mailbox for messages.
-    Listen {
-        /// The id of the mailbox.
-        feed: u64,
-        /// The sequence number of the next message to return. This acknowledges all earlier messages.
-        from: u64,
-        /// The maximum time to wait for a message, in milliseconds.
-        wait_ms: u32,
-    },
-    /// Lists the subscriptions of all mailboxes.
-    Survey,
-    /// Lists the subscriptions of one namespace. Unlike with `Survey`, other namespaces' subscriptions cannot make the
-    /// response too large.
+    /// No router sends this. It keeps the numbers of the later variants.
+    RetiredListen,
+    /// No router sends this either.
+    RetiredSurvey,
+    /// Lists the subscriptions of one namespace.
     SurveyNamespace {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
-    /// Like `Listen`, but the response also warns the router when this node is about to stop, so that the router can
-    /// move its mailbox to another node in time.
+    /// Long-polls a mailbox for messages. The response also warns the router when this node is about to stop, so that it
+    /// can move its mailbox to another node in time.
     ListenMovable {
         /// The id of the mailbox.
         feed: u64,
@@ -114,7 +106,7 @@ pub struct PublishReply {
     pub receivers: Option<u64>,
 }
 
-/// The response to `Listen` and to `Subscribe`. A response to `Subscribe` contains no messages.
+/// The response to `Subscribe` and `Close`, which contains no messages, and a part of that to `ListenMovable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedReply<'a> {
     /// Whether the mailbox still exists. If it does not, messages may have been missed.
@@ -127,7 +119,7 @@ pub struct FeedReply<'a> {
 /// The response to `ListenMovable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MovableFeedReply<'a> {
-    /// The mailbox's status and messages, as in the response to `Listen`.
+    /// The mailbox's status and messages.
     #[serde(borrow)]
     pub feed: FeedReply<'a>,
     /// The id of each message. While a router moves its mailbox, it uses the ids to drop messages that reach both the

@@ -16,11 +16,11 @@ pub struct StatsRequest {
 
 /// The response to a [`StatsRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StatsReply<S = SpaceStats> {
+pub struct StatsReply {
     /// The node's applied index.
     pub view: u64,
     /// The node's statistics.
-    pub stats: NodeStats<S>,
+    pub stats: NodeStats,
 }
 
 /// A histogram as pairs of a value in microseconds and a count. Histograms are merged by adding their counts.
@@ -29,7 +29,7 @@ pub struct HistogramParts(pub Vec<(u64, u64)>);
 
 /// The statistics of one node since its process started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NodeStats<S = SpaceStats> {
+pub struct NodeStats {
     /// The reporting node.
     pub node: NodeId,
     /// The node's incarnation. Counters restart at zero with each incarnation.
@@ -47,7 +47,7 @@ pub struct NodeStats<S = SpaceStats> {
     /// The time to serve one frame of single-key operations, in microseconds. `None` if latency tracking is off.
     pub latency_us: Option<HistogramParts>,
     /// One entry for each combination of namespace and backend that holds or has held records.
-    pub spaces: Vec<S>,
+    pub spaces: Vec<SpaceStats>,
     /// The health of the external backends that the node is configured with.
     pub backends: Vec<BackendState>,
 }

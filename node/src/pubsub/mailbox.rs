@@ -32,8 +32,6 @@ pub(super) struct Mailbox {
     first: u64,
     pub(super) polled_at: Instant,
     pub(super) notify: Arc<Notify>,
-    /// Whether the router can move this mailbox to another node before this node stops.
-    pub(super) is_movable: bool,
 }
 
 /// The number of subscribed clients for each channel and pattern of a namespace.
@@ -53,7 +51,6 @@ impl Mailbox {
             first: 0,
             polled_at: Instant::now(),
             notify: Arc::default(),
-            is_movable: false,
         }
     }
 
@@ -74,10 +71,9 @@ impl Mailbox {
         }
     }
 
-    /// Returns the topics of one namespace or of all, each with its number of clients.
-    pub(super) fn topics(&self, namespace: Option<&str>) -> impl Iterator<Item = (Topic, u64)> {
-        let wanted = self.namespaces.iter().filter(move |(name, _)| namespace.is_none_or(|wanted| wanted == *name));
-        wanted.flat_map(|(namespace, own)| {
+    /// Returns the topics of a namespace, each with its number of clients.
+    pub(super) fn topics(&self, namespace: &str) -> impl Iterator<Item = (Topic, u64)> {
+        self.namespaces.get_key_value(namespace).into_iter().flat_map(|(namespace, own)| {
             let channel = |name: &Vec<u8>| Topic { namespace: namespace.clone(), name: name.clone(), pattern: None };
             let channels = own.channels.iter().map(move |(name, clients)| (channel(name), *clients));
             channels.chain(own.patterns.iter().map(|(topic, clients)| (topic.clone(), *clients)))
