@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::state::{ClusterState, NodeState};
 use crate::{
     ids::NodeId,
-    ring::{Candidate, Placement, place_across_zones},
+    ring::{Candidate, Placement, place},
 };
 
 impl ClusterState {
@@ -30,7 +30,7 @@ impl ClusterState {
     pub fn target_without(&self, absent: &BTreeSet<NodeId>) -> Placement {
         let replicas = usize::from(self.settings.replication_factor);
         let previous = self.plan.as_ref().map(|plan| plan.owners.as_slice());
-        place_across_zones(&self.candidates_without(absent), self.range_bits, replicas, self.hash_seed, previous)
+        place(&self.candidates_without(absent), self.range_bits, replicas, self.hash_seed, previous)
     }
 }
 

@@ -17,6 +17,5 @@ mod place;
 mod quota;
 mod table;
 
-pub(crate) use place::place_across_zones;
 pub use place::{Candidate, Placement, place};
 pub use quota::{Quota, quotas};

@@ -16,7 +16,7 @@ mod inputs;
 mod primaries;
 mod replicas;
 
-use self::{inputs::Inputs, replicas::ReplicaAssignment};
+use self::inputs::Inputs;
 use super::{quota::quotas, table::Table};
 use crate::ids::NodeId;
 
@@ -45,36 +45,14 @@ pub struct Placement {
 /// Places `2^range_bits` ranges with a replication factor of `replicas`. `range_bits` must be 1 to 16.
 ///
 /// The result is the same on every machine and for any order of `nodes`, and a repeated id counts once. No node exceeds
-/// its [`Quota`](super::Quota). The result stays close to `previous`, which is ignored if it has a different number of
-/// ranges.
+/// its [`Quota`](super::Quota), and as few ranges have all their replicas in one zone as the quotas allow. The result
+/// stays close to `previous`, which is ignored if it has a different number of ranges.
 pub fn place(
     nodes: &[Candidate],
     range_bits: u8,
     replicas: usize,
     seed: u64,
     previous: Option<&[Vec<NodeId>]>,
-) -> Placement {
-    place_with(nodes, range_bits, replicas, seed, previous, |_| {})
-}
-
-/// Like [`place`], but leaves as few ranges with all their replicas in one zone as the quotas allow.
-pub(crate) fn place_across_zones(
-    nodes: &[Candidate],
-    range_bits: u8,
-    replicas: usize,
-    seed: u64,
-    previous: Option<&[Vec<NodeId>]>,
-) -> Placement {
-    place_with(nodes, range_bits, replicas, seed, previous, confined::release)
-}
-
-fn place_with(
-    nodes: &[Candidate],
-    range_bits: u8,
-    replicas: usize,
-    seed: u64,
-    previous: Option<&[Vec<NodeId>]>,
-    last_step: fn(&mut ReplicaAssignment<'_>),
 ) -> Placement {
     let ranges = 1_usize << range_bits;
     let nodes = eligible(nodes);
@@ -100,7 +78,7 @@ fn place_with(
         previous: previous.filter(|owners| owners.len() == ranges).map(|owners| indexed(owners, &ids)),
     };
     let mut assignment = replicas::assign(&inputs, &primaries::assign(&inputs));
-    last_step(&mut assignment);
+    confined::release(&mut assignment);
     let owners = assignment.owners;
     let zone_rule_relaxed = owners.iter().any(|owners| !inputs.is_spread(owners));
     let owners = owners.into_iter().map(|owners| owners.into_iter().map(|at| ids[at]).collect()).collect();

@@ -2,7 +2,7 @@
 
 use proptest::{collection::vec, prelude::*, sample::select};
 
-use super::{super::place_across_zones, *};
+use super::*;
 
 /// Returns a sequence of clusters, each of which differs from the one before by one node.
 fn histories() -> impl Strategy<Value = Vec<Vec<Candidate>>> {
@@ -32,8 +32,7 @@ fn a_zone_that_grows_to_half_of_the_cluster_gets_no_range_for_itself() {
     let nodes: Vec<_> =
         (1..).zip(["a", "b", "c", "a", "b", "c", "a", "a"]).map(|(id, zone)| node(id, 100, zone)).collect();
     let seven = place(&nodes[..7], 10, 3, SEED, Some(&place(&nodes[..6], 10, 3, SEED, None).owners));
-    assert!(confined(&nodes, &place(&nodes, 10, 3, SEED, Some(&seven.owners)), "a") > 0, "below feature level 7");
-    assert_eq!(confined(&nodes, &place_across_zones(&nodes, 10, 3, SEED, Some(&seven.owners)), "a"), 0);
+    assert_eq!(confined(&nodes, &place(&nodes, 10, 3, SEED, Some(&seven.owners)), "a"), 0);
 }
 
 proptest! {
@@ -45,8 +44,8 @@ proptest! {
     ) {
         let (mut two, mut more) = (Vec::new(), Vec::new());
         for nodes in &history {
-            let fewer = place_across_zones(nodes, bits, 2, seed, Some(&two));
-            let placement = place_across_zones(nodes, bits, copies, seed, Some(&more));
+            let fewer = place(nodes, bits, 2, seed, Some(&two));
+            let placement = place(nodes, bits, copies, seed, Some(&more));
             assert_sound(nodes, bits, 2, &fewer);
             assert_sound(nodes, bits, copies, &placement);
             for zone in ["a", "b", "c", "d"] {
@@ -58,21 +57,6 @@ proptest! {
                 }
             }
             (two, more) = (fewer.owners, placement.owners);
-        }
-    }
-
-    #[test]
-    fn a_placement_that_confines_no_range_is_the_same_as_in_earlier_releases(
-        history in histories(), bits in 3..8_u8, copies in 1..5_usize, seed: u64,
-    ) {
-        let mut previous = Vec::new();
-        for nodes in &history {
-            let earlier = place(nodes, bits, copies, seed, Some(&previous));
-            let placement = place_across_zones(nodes, bits, copies, seed, Some(&previous));
-            if ["a", "b", "c", "d"].iter().all(|zone| confined(nodes, &earlier, zone) <= confined(nodes, &placement, zone)) {
-                prop_assert_eq!(&placement, &earlier);
-            }
-            previous = earlier.owners;
         }
     }
 }
