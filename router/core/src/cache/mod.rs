@@ -54,8 +54,7 @@ pub use dispatch::{
     UsedBackends,
 };
 pub use operations::{
-    Access, Independent, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, StringReads, Subject, WarmUp,
-    WhenHeld, held,
+    Access, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, Subject, WhenHeld, WithOptions, held,
 };
 pub use other_backends::OtherBackends;
 pub use pubsub::{Mailbox, MessageId};

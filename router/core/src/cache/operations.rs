@@ -150,10 +150,27 @@ pub enum WhenHeld {
     Fail,
 }
 
-/// Marks operations as the [independent](Operations::are_independent) commands of a Redis pipeline.
-pub struct Independent<'a>(pub &'a dyn Operations);
+/// Operations with other [options](Operations::options) than the default ones.
+pub struct WithOptions<'a>(&'a dyn Operations, PointOptions);
 
-impl Operations for Independent<'_> {
+impl<'a> WithOptions<'a> {
+    /// Marks operations as the [independent](Operations::are_independent) commands of a Redis pipeline.
+    pub fn pipeline(operations: &'a dyn Operations) -> Self {
+        Self(operations, PointOptions { is_pipeline: true, omits_members: true, ..PointOptions::default() })
+    }
+
+    /// Marks operations whose reads want only strings, so that a structure is returned without its members.
+    pub fn string_reads(operations: &'a dyn Operations) -> Self {
+        Self(operations, PointOptions { omits_members: true, ..PointOptions::default() })
+    }
+
+    /// Marks the operations of a warm-up; see [`PointOptions::is_warm_up`].
+    pub fn warm_up(operations: &'a dyn Operations) -> Self {
+        Self(operations, PointOptions { is_warm_up: true, ..PointOptions::default() })
+    }
+}
+
+impl Operations for WithOptions<'_> {
     fn places(&self) -> usize {
         self.0.places()
     }
@@ -167,11 +184,11 @@ impl Operations for Independent<'_> {
     }
 
     fn are_independent(&self) -> bool {
-        true
+        self.1.is_pipeline
     }
 
     fn options(&self) -> PointOptions {
-        PointOptions { is_pipeline: true, omits_members: true, ..PointOptions::default() }
+        self.1
     }
 
     fn command(&self, at: usize) -> Option<&'static str> {
@@ -184,48 +201,6 @@ impl Operations for Independent<'_> {
 
     fn share_response(&self, response: &Bytes) {
         self.0.share_response(response);
-    }
-}
-
-/// Marks operations whose reads want only strings, so that a structure is returned without its members.
-pub struct StringReads<'a>(pub &'a dyn Operations);
-
-impl Operations for StringReads<'_> {
-    fn places(&self) -> usize {
-        self.0.places()
-    }
-
-    fn subject(&self, at: usize) -> Option<Subject<'_>> {
-        self.0.subject(at)
-    }
-
-    fn action(&self, at: usize) -> Option<Action<'_>> {
-        self.0.action(at)
-    }
-
-    fn options(&self) -> PointOptions {
-        PointOptions { omits_members: true, ..PointOptions::default() }
-    }
-}
-
-/// Marks the operations of a warm-up; see [`PointOptions::is_warm_up`].
-pub struct WarmUp<'a>(pub &'a dyn Operations);
-
-impl Operations for WarmUp<'_> {
-    fn places(&self) -> usize {
-        self.0.places()
-    }
-
-    fn subject(&self, at: usize) -> Option<Subject<'_>> {
-        self.0.subject(at)
-    }
-
-    fn action(&self, at: usize) -> Option<Action<'_>> {
-        self.0.action(at)
-    }
-
-    fn options(&self) -> PointOptions {
-        PointOptions { is_warm_up: true, ..PointOptions::default() }
     }
 }
 
