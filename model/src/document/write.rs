@@ -85,7 +85,6 @@ fn entries(
         };
         Some((field.name(), Item::Value(written)))
     };
-    // During an upgrade, the document may be applied through a router that does not know the newest fields.
     fields.filter(|field| !field.is_temporary()).filter_map(entry).collect()
 }
 

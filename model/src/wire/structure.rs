@@ -80,7 +80,7 @@ pub enum Pick<'a> {
     Nothing,
 }
 
-/// Newer nodes keep a [`KeyWaitRequest`] open until this many milliseconds before the call's deadline.
+/// A node keeps a [`KeyWaitRequest`] open until this many milliseconds before the call's deadline.
 pub const KEY_WAIT_MARGIN_MS: u64 = 5_000;
 
 /// Asks a key's primary to respond as soon as the key holds a structure of the given kind in memory. The response is a

@@ -24,7 +24,7 @@ const DROP_READS_MIN: u64 = 200;
 /// The smallest drop of the hit ratio that is reported, in percentage points.
 const DROP_POINTS_MIN: f64 = 15.0;
 
-/// The findings of the nodes that responded.  
+/// The findings of the nodes that responded.
 #[derive(Debug, Default)]
 pub struct Findings(pub Vec<(NodeId, Diagnosis)>);
 
@@ -97,7 +97,7 @@ impl Cache {
         Findings(nodes.into_iter().filter_map(|(node, diagnosis)| Some((node, diagnosis?))).collect())
     }
 
-    /// Asks the replicas of a missing key's range for the cause. Returns `None` if none responded.  
+    /// Asks the replicas of a missing key's range for the cause. Returns `None` if none responded.
     pub async fn why_missing(
         &self,
         (namespace, backend): (NamespaceId, Backend),
@@ -114,7 +114,7 @@ impl Cache {
         most_detailed(replies.into_iter().flatten().collect())
     }
 
-    /// Returns the largest records in descending order of size.  
+    /// Returns the largest records in descending order of size.
     pub async fn largest_keys(
         &self,
         filter: Filter<'_>,

@@ -50,14 +50,14 @@ impl Cache {
         self.dispatcher.ask_each(ask).await.into_iter().filter_map(|(_, ends)| ends).flatten().collect()
     }
 
-    /// Returns the results of each node's simulations.  
+    /// Returns the results of each node's simulations.
     pub async fn simulations(&self, deadline: Deadline) -> PerNode<SimulationsReply> {
         let ask =
             |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Simulations, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
     }
 
-    /// Returns each node's report on the compression of a namespace.  
+    /// Returns each node's report on the compression of a namespace.
     pub async fn compression(&self, request: CompressionRequest, deadline: Deadline) -> PerNode<CompressionReply> {
         let ask = |node| async move {
             Ok(decode(&self.dispatcher.call(node, Method::Compression, &request, deadline).await?)?)

@@ -62,7 +62,7 @@ pub(super) struct ConfigResponse {
     write_behind_ack: &'static str,
     #[schema(required = false, schema_with = compression_method)]
     compression_method: &'static str,
-    /// Where each field of `config` gets its value from.  
+    /// Where each field of `config` gets its value from.
     #[schema(required = false, value_type = BTreeMap<String, Source>)]
     sources: BTreeMap<&'static str, Source>,
     /// The version of the configuration, which changes whenever the configuration does.
