@@ -73,6 +73,10 @@ impl<P: Policy> Policy for WithWarmed<P> {
         self.warmed_at.get(at).is_some()
     }
 
+    fn awaits_read(&self, slots: &Slab, at: u32) -> bool {
+        self.is_warm(slots, at)
+    }
+
     fn seek(&mut self, slots: &Slab, common: &Common, at: u32, tick: u64, budget: &mut u32) -> bool {
         self.policy.seek(slots, common, at, tick, budget)
     }

@@ -6,7 +6,7 @@ use ringhold_model::{
     RangeId, RouterId,
     cluster::{Change, ClusterState, Command, Move, Restart},
     config::{Backend, CacheConfig},
-    wire::{Action, Fault, PointOp, PointRequest, RemoveRequest},
+    wire::{Action, Fault, PointOp, PointOptions, PointRequest, RemoveRequest},
 };
 
 use super::{
@@ -147,6 +147,17 @@ impl World {
     pub(super) fn set(&mut self, node: usize, key: &str, value: &str) -> Executed {
         let n = self.n();
         self.execute(node, key, Action::Set { n, record: New::value(value.as_bytes()).record() }, false)
+    }
+
+    /// Sets a key as a warm-up does, and replicates the write.
+    pub(super) fn warm(&mut self, node: usize, key: &str) {
+        let (hash, n) = (self.hash(key), self.n());
+        let epoch = self.log.now().ranges[self.key_range(key)].epoch;
+        let action = Action::Set { n, record: New::value(b"1").record() };
+        let request = PointRequest { ops: vec![PointOp { hash, epoch, key, action }], ..self.request() };
+        let options = PointOptions { is_warm_up: true, ..PointOptions::default() };
+        drop(self.nodes[node].engine.execute_with(&request, options, self.now()));
+        self.deliver_all();
     }
 
     /// Sets several keys in one request.

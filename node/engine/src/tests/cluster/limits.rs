@@ -7,8 +7,12 @@ use ringhold_model::{
     wire::{Action, Fault, NewRecord},
 };
 
-use super::{calm::settled, world::World};
-use crate::{Executed, GatherLimits, Outcome, tests::rig::unlimited};
+use super::{
+    calm::settled,
+    log::{Log, id},
+    world::World,
+};
+use crate::{Executed, GatherLimits, Outcome, table::Shortage, tests::rig::unlimited};
 
 fn limited(max_items: u64, max_memory: u64) -> World {
     World::calm_with(CacheConfig { max_items, max_memory, ..unlimited() })
@@ -100,6 +104,28 @@ fn nothing_is_evicted_for_a_replica_while_a_removal_is_in_flight() {
     world.deliver_all();
     assert!(matches!(settled(set), Outcome::Stored { copies: 3, .. }));
     assert_eq!((items(&world, 0), items(&world, 1), items(&world, 2)), (10, 10, 10));
+}
+
+#[test]
+fn a_warmed_item_is_not_evicted_for_a_replica_while_another_shard_has_a_victim() {
+    for strategy in [Strategy::Lfu, Strategy::Ttl, Strategy::Gdsf] {
+        let config = CacheConfig { strategy, ..unlimited() };
+        let mut world = World::of(Log::new(config.clone(), 2, false, 3), config, 300);
+        world.deliver_all();
+        world.hand_over(2, 0);
+        world.apply_state_on_all();
+        world.deliver_all();
+        // The first node leads all three ranges. The second lacks range 2, which shares its shard with range 0.
+        let [oldest, old, warmed] = [2, 6, 0].map(|range| world.key_in(range, 0));
+        world.put(0, &oldest, "1");
+        world.put(0, &old, "1");
+        world.warm(0, &warmed);
+        let shortage = Shortage { space: None, items: 1, bytes: 0 };
+        assert!(world.nodes[0].engine.make_room_at(id(1), None, shortage, world.now()));
+        world.deliver_all();
+        let kept = [oldest, old, warmed].map(|key| world.get(0, &key).unwrap().is_some());
+        assert_eq!(kept, [true, false, true], "{strategy}");
+    }
 }
 
 #[test]
