@@ -65,7 +65,7 @@ jobs:
           docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src \
             --volume ~/ci-cache/ringhold:/root/.cache/ringhold --volume ~/ci-cache/registry:/usr/local/cargo/registry \
             --volume "$RUNNER_TEMP/bin/micromamba:/usr/local/bin/micromamba:ro" \
-            rust:1.94-bookworm bash -c '
+            rust:1.100-bookworm bash -c '
             git config --global --add safe.directory /src &&
             rustup component add clippy rustfmt &&
             .ci/run --group ${{ matrix.group }}'
@@ -85,6 +85,6 @@ jobs:
           persist-credentials: false
 
       - name: Install Rust
-        run: rustup toolchain install 1.94 --profile minimal --no-self-update && rustup default 1.94
+        run: rustup toolchain install 1.100 --profile minimal --no-self-update && rustup default 1.100
 
       - run: cargo test --workspace --locked --no-fail-fast

@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
 
       - name: Install Rust
-        run: rustup toolchain install 1.94 --profile minimal --component llvm-tools --no-self-update && rustup default 1.94
+        run: rustup toolchain install 1.100 --profile minimal --component llvm-tools --no-self-update && rustup default 1.100
 
       # The dependencies' build scripts run here, before any step has the token.
       - name: Build the packages, and try them

@@ -27,6 +27,6 @@ jobs:
       # ci.yml explains the container.
       - name: Run the stage on Debian
         run: |
-          docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src rust:1.94-bookworm bash -c '
+          docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src rust:1.100-bookworm bash -c '
             git config --global --add safe.directory "*" &&
             .ci/release ${{ matrix.stage }}'
