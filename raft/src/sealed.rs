@@ -30,7 +30,7 @@ const HEADER: usize = 1 + 8;
 pub(crate) fn seal<T: Serialize>(tag: u64, value: &T) -> Result<Vec<u8>, SealError> {
     let mut bytes = vec![0; HEADER];
     bytes[0] = VERSION;
-    let bytes = postcard::to_extend(value, bytes).map_err(|error| SealError {
+    postcard::to_extend(value, &mut bytes).map_err(|error| SealError {
         name: "a value".to_owned(),
         why: error.to_string(),
         is_newer: false,

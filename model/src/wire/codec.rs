@@ -1,17 +1,29 @@
 //! Encodes and decodes messages with postcard.
 
-use postcard::ser_flavors::Flavor;
+use std::convert::Infallible;
+
+use postcard::{DeserializerError, SerializerError, UnexpectedEnd, ser_flavors::Flavor};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
+
+/// postcard's error for a value that cannot be written to a vector.
+pub(crate) type EncodeError = SerializerError<Infallible, Infallible>;
+/// postcard's error for a value that cannot be read from a slice.
+pub(crate) type DecodeError = DeserializerError<UnexpectedEnd, Infallible>;
 
 /// The error for a message that cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("malformed message: {0}")]
-pub struct WireError(#[from] postcard::Error);
+pub enum WireError {
+    /// The message cannot be encoded, which indicates a bug.
+    Encode(#[from] EncodeError),
+    /// The bytes are not the expected message.
+    Decode(#[from] DecodeError),
+}
 
 /// Encodes a message into a new buffer.
 pub fn encode<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, WireError> {
-    Ok(postcard::to_stdvec(message)?)
+    Ok(postcard::to_vec(message)?)
 }
 
 /// Decodes a message from the start of `bytes`, and returns it with the remaining bytes.
@@ -21,8 +33,7 @@ pub fn decode_next<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u
 
 /// Decodes a message, which may borrow from `bytes`. Trailing bytes are an error.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, WireError> {
-    let (message, rest) = decode_next(bytes)?;
-    if rest.is_empty() { Ok(message) } else { Err(WireError(postcard::Error::DeserializeBadEncoding)) }
+    Ok(postcard::from_bytes_exact(bytes)?)
 }
 
 /// Appends the encoded message to `out`. After an error, `out` may end in a partial message.
@@ -30,24 +41,25 @@ pub fn encode_onto<T: Serialize + ?Sized>(message: &T, out: &mut Vec<u8>) -> Res
     Ok(postcard::serialize_with_flavor(message, Append(out))?)
 }
 
-/// A postcard flavor that appends slices to a borrowed vector. The built-in flavors either own the vector or append one
-/// byte at a time.
+/// A postcard flavor that grows its vector as [`append`](super::parts::append) does, so that a large value is not copied twice.
 struct Append<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Append<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, data: &[u8]) -> Result<(), Infallible> {
         super::parts::append(self.0, data);
         Ok(())
     }
 
-    fn try_push(&mut self, data: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, data: u8) -> Result<(), Infallible> {
         self.0.push(data);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }

@@ -24,7 +24,7 @@ const REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
 const UNAUTHENTICATED_MAX: (i64, i64) = (10, 16 * 1024);
 
 /// The arguments of a command. Most commands have at most four, which need no allocation.
-pub(crate) type Args = SmallVec<[Bytes; 4]>;
+pub(crate) type Args = SmallVec<Bytes, 4>;
 
 /// A parsed command. `args` starts with the command name and is never empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -13,7 +13,10 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::{environment::Environment, migrations, revoked_keys::RevokedKeys, state::ClusterState};
-use crate::ids::FeatureLevel;
+use crate::{
+    ids::FeatureLevel,
+    wire::{DecodeError, EncodeError},
+};
 
 /// The newest format version that this build writes.
 pub const FORMAT_VERSION: u8 = 8;
@@ -36,7 +39,7 @@ pub enum FormatFault {
     },
     /// The version is known, but the rest of the input is corrupt.
     #[error("the cluster state is damaged: {0}")]
-    Damaged(postcard::Error),
+    Damaged(DecodeError),
     /// This number of bytes remains after the end of the state.
     #[error("the cluster state is followed by {0} bytes that do not belong to it")]
     TrailingBytes(usize),
@@ -45,7 +48,7 @@ pub enum FormatFault {
     Changed,
     /// The state cannot be serialized, which indicates a bug.
     #[error("the cluster state cannot be written: {0}")]
-    Unwritable(postcard::Error),
+    Unwritable(EncodeError),
 }
 
 impl ClusterState {
@@ -61,7 +64,8 @@ impl ClusterState {
         let needs_newest = level >= FeatureLevel::STATE_FORMAT_8
             && (self.environment != Environment::default() || self.revoked_keys != RevokedKeys::default());
         let (version, omitted) = if needs_newest { (FORMAT_VERSION, 0) } else { (VERSION_7, newer.len()) };
-        let mut bytes = postcard::to_extend(self, vec![version]).map_err(FormatFault::Unwritable)?;
+        let mut bytes = vec![version];
+        postcard::to_extend(self, &mut bytes).map_err(FormatFault::Unwritable)?;
         bytes.truncate(bytes.len() - omitted);
         Ok(bytes)
     }
@@ -79,7 +83,7 @@ impl ClusterState {
 
 /// Encodes the fields that version 7 lacks.
 fn fields_after_version_7(state: &ClusterState) -> Result<Vec<u8>, FormatFault> {
-    postcard::to_stdvec(&(&state.environment, &state.revoked_keys)).map_err(FormatFault::Unwritable)
+    postcard::to_vec(&(&state.environment, &state.revoked_keys)).map_err(FormatFault::Unwritable)
 }
 
 /// Deserializes a state in format version 7, without its version byte.

@@ -99,7 +99,7 @@ fn first_commands() -> Vec<Command> {
 
 #[test]
 fn commands_of_the_first_level_keep_their_bytes() {
-    let written: Vec<u8> = first_commands().iter().flat_map(|command| postcard::to_stdvec(command).unwrap()).collect();
+    let written: Vec<u8> = first_commands().iter().flat_map(|command| postcard::to_vec(command).unwrap()).collect();
     let hex: String = written.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, GOLDEN, "logs and nodes of the last release hold these bytes: add a command instead");
 }

@@ -56,14 +56,14 @@ impl Block {
             Shape { key: key.len(), metadata: metadata.len(), tags: record.tags.iter().map(|tag| tag.len() + 1).sum() };
         let mut head = Head::new(shape, (record.data_type, record.strategy), created_at_ms)?;
         let stale_ms = record.ttl.stale_ms();
-        let mut more = SmallVec::<[u8; 128]>::new();
+        let mut more = SmallVec::<u8, 128>::new();
         for tag in &record.tags {
             more.push(u8::try_from(tag.len()).ok()?);
-            more.extend_from_slice(tag.as_bytes());
+            more.extend(tag.as_bytes());
         }
         if stale_ms > 0 {
             head.0[0] |= HAS_STALE_WINDOW;
-            more.extend_from_slice(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
+            more.extend(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
         }
         let before = [key.as_bytes(), metadata, &more];
         if record.data_type.is_structure() {

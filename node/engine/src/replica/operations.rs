@@ -150,7 +150,7 @@ pub enum Admission {
 /// The results of a range's recent writes, by router and operation number.
 #[derive(Debug, Default)]
 pub struct Operations {
-    routers: SmallVec<[Router; 1]>,
+    routers: SmallVec<Router, 1>,
     results: usize,
 }
 

@@ -82,7 +82,7 @@ impl Engine {
         // Also skip the acknowledgements of commit notices. They carry no news, because each effect gets its own
         // acknowledgement.
         let is_relevant = |at: &usize| acked(*at).is_none() || !(sent[*at].is_commit_notice || is_followed(*at));
-        let relevant: SmallVec<[usize; ROUND]> = (0..sent.len()).filter(is_relevant).collect();
+        let relevant: SmallVec<usize, ROUND> = (0..sent.len()).filter(is_relevant).collect();
         let target = |at: usize| {
             PrefetchTarget::effects(
                 self.start_of(sent[relevant[at]].range),

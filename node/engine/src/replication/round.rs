@@ -25,7 +25,7 @@ impl Engine {
         responses: &mut [Result<OwnedResponse, Refusal>],
     ) {
         let messages = &scope.messages[round.clone()];
-        let target: SmallVec<[_; ROUND]> =
+        let target: SmallVec<_, ROUND> =
             (0..messages.len()).map(|at| self.prefetch_target(view, messages, at)).collect();
         for (_, indexes) in self.prefetch_round(messages.len(), |at| target[at]).each() {
             for at in indexes.map(|at| round.start + at) {

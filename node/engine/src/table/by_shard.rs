@@ -16,7 +16,7 @@ const _: () = assert!(ROUND <= END as usize && SHARDS_MAX <= u64::BITS as usize)
 /// The keys of a round, as one linked list of indexes per shard.
 pub(crate) struct ByShard {
     /// The shards that have keys, in ascending order, each with the index of its first key.
-    firsts: SmallVec<[(u8, u8); SHARDS_MAX]>,
+    firsts: SmallVec<(u8, u8), SHARDS_MAX>,
     /// For each key, the index of the next key in the same shard.
     nexts: [u8; ROUND],
 }

@@ -82,7 +82,7 @@ impl Engine {
             let access = if is_get { Access::Read } else { Access::Write };
             Some(PrefetchTarget::key(access, view.space(space.0, space.1)?.number, hash))
         };
-        let keys: SmallVec<[_; ROUND]> = frames.take(ROUND).filter_map(key).collect();
+        let keys: SmallVec<_, ROUND> = frames.take(ROUND).filter_map(key).collect();
         self.prefetch_round(keys.len(), |at| keys[at]);
     }
 

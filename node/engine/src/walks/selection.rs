@@ -8,7 +8,7 @@ use ringhold_model::{
     Epoch, RangeId,
     wire::{Fault, RangeRef, Selection},
 };
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::key_filter::KeyFilter;
 use crate::{
@@ -88,7 +88,7 @@ pub(crate) struct Selected<'a> {
 pub(crate) struct Served {
     first: usize,
     /// For each range of the shard, its epoch if it is requested and served.
-    epochs: SmallVec<[Option<Epoch>; 16]>,
+    epochs: SmallVec<Option<Epoch>, 16>,
 }
 
 impl Served {
@@ -449,7 +449,7 @@ impl Selected<'_> {
     /// Returns the requested ranges that a locked shard serves now, and marks its other requested ranges as lost.
     pub(crate) fn serve(&mut self, shard: &mut Shard) -> Served {
         let first = usize::from(shard.parts[0].range.id().0);
-        let mut served = Served { first, epochs: smallvec![None; shard.parts.len()] };
+        let mut served = Served { first, epochs: std::iter::repeat_n(None, shard.parts.len()).collect() };
         let from = self.ranges.partition_point(|wanted| usize::from(wanted.range.0) < first);
         for at in from..self.ranges.len() {
             let wanted = self.ranges[at];

@@ -10,7 +10,7 @@ use super::traffic::{CommandName, Load};
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     /// The commands that have finished since the last division, with the sizes of their requests and responses.
-    finished: SmallVec<[(CommandName, Load<u64>); 1]>,
+    finished: SmallVec<(CommandName, Load<u64>), 1>,
     /// The CPU time that has not been divided yet.
     pub(super) busy_ns: u64,
     /// The received bytes that have not been divided yet.

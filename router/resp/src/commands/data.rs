@@ -49,7 +49,7 @@ pub(crate) fn check(session: &Session, namespace: &str, spec: &CommandSpec, args
 }
 
 fn permission(spec: &CommandSpec, args: &[Bytes]) -> cache::Permission {
-    match spec.permission(&args.iter().map(AsRef::as_ref).collect::<SmallVec<[&[u8]; 8]>>()) {
+    match spec.permission(&args.iter().map(AsRef::as_ref).collect::<SmallVec<&[u8], 8>>()) {
         Permission::Read => READ,
         Permission::Write => WRITE,
         Permission::ReadWrite => READ_WRITE,

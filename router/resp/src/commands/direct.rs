@@ -64,7 +64,7 @@ pub(super) fn set(value: &[u8], ttl: Ttl, when: Option<Condition>) -> Action<'_>
 }
 
 fn set_with_options<'r>(value: &'r [u8], options: &[Bytes]) -> Option<Action<'r>> {
-    let options: SmallVec<[&[u8]; 4]> = options.iter().map(AsRef::as_ref).collect();
+    let options: SmallVec<&[u8], 4> = options.iter().map(AsRef::as_ref).collect();
     let options = SetOptions::parse(&options, wall_ms()).ok().filter(|options| !options.returns_previous)?;
     let when = match options.condition {
         None => None,

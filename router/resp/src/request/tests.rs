@@ -2,7 +2,6 @@
 
 use bytes::{BufMut, BytesMut};
 use proptest::prelude::*;
-use smallvec::smallvec;
 
 use super::{Bounds, Dropped, Error, Parser, REQUEST_BYTES_MAX, Request};
 
@@ -99,7 +98,7 @@ fn an_argument_that_is_too_long_is_dropped_and_the_next_request_found() {
             (&requests[0].args[..], requests[0].dropped),
             (&["SET".into(), "".into(), "b".into()][..], Some(Dropped::Argument(5_000)))
         );
-        assert_eq!(requests[1], Request { args: smallvec!["PING".into()], dropped: None, bytes: 4 });
+        assert_eq!(requests[1], Request { args: ["PING".into()].into(), dropped: None, bytes: 4 });
         assert!((5_000..5_050).contains(&requests[0].bytes), "{}", requests[0].bytes);
     }
 }

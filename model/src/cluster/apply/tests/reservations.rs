@@ -117,7 +117,7 @@ fn after_the_loss_of_a_node_only_changes_for_the_worse_are_refused() {
 #[test]
 fn the_command_keeps_its_bytes() {
     let command = reserve(NamespaceId(6), Some(300), None);
-    assert_eq!(postcard::to_stdvec(&command).unwrap(), [29, 6, 0, 0, 0, 0, 1, 0xac, 2, 0], "logs hold these bytes");
+    assert_eq!(postcard::to_vec(&command).unwrap(), [29, 6, 0, 0, 0, 0, 1, 0xac, 2, 0], "logs hold these bytes");
 }
 
 #[test]

@@ -83,9 +83,9 @@ pub(crate) struct RangeState {
     pub fills: Fills,
     pub chunk_room: ChunkRoom,
     /// The peers in whose send queue the range is.
-    queued: SmallVec<[NodeId; 2]>,
+    queued: SmallVec<NodeId, 2>,
     /// The peers in whose queue of commit notices the range is.
-    notice_queued: SmallVec<[NodeId; 2]>,
+    notice_queued: SmallVec<NodeId, 2>,
 }
 
 impl RangeState {

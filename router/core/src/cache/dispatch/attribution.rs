@@ -7,7 +7,7 @@ use crate::{identity::Payer, usage};
 
 /// The operations of a frame that may remove keys, in runs of the same command: the first and the last operation id, and
 /// the command's name unless it is the current request's.
-pub(super) type Removers = smallvec::SmallVec<[(u64, u64, Option<&'static str>); 2]>;
+pub(super) type Removers = smallvec::SmallVec<(u64, u64, Option<&'static str>), 2>;
 
 /// A request that is followed by an optional value, such as its attribution.
 pub(super) struct WithTrailer<R, T>(pub(super) R, pub(super) Option<T>);

@@ -65,8 +65,8 @@ struct Sent {
 /// Most requests have a single operation, so each list stores its first element inline and needs no allocation.
 struct FirstAttempt {
     view: Arc<View>,
-    routes: SmallVec<[Route; 1]>,
-    sub_batches: SmallVec<[SubBatch; 1]>,
+    routes: SmallVec<Route, 1>,
+    sub_batches: SmallVec<SubBatch, 1>,
     /// Whether all operations are reads.
     is_read: bool,
     /// Whether all operations can be sent at once: each has a primary, and no key is both read and written.
@@ -113,7 +113,7 @@ impl Dispatcher {
 impl FirstAttempt {
     /// Returns `None` if an operation must reach other backends too, and nobody collects them yet.
     fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Option<Self> {
-        let (mut routes, mut sub_batches) = (SmallVec::with_capacity(ops.places()), SmallVec::<[SubBatch; 1]>::new());
+        let (mut routes, mut sub_batches) = (SmallVec::with_capacity(ops.places()), SmallVec::<SubBatch, 1>::new());
         let (mut is_read, mut is_complete, mut has_read) = (true, true, false);
         let reads_nearby = !view.state.nearest_reads.is_empty() && may_read_nearby(&view, scope, ops);
         for at in 0..ops.places() {
@@ -277,7 +277,7 @@ fn reads_a_written_key(routes: &[Route], ops: &dyn Operations) -> bool {
         let is_wanted = move |at| ops.subject(at).is_some_and(|subject| (subject.access == Access::Read) == are_reads);
         routes.iter().enumerate().filter(move |(at, _)| is_wanted(*at)).map(|(_, route)| route.hash)
     };
-    let mut read: SmallVec<[u64; 32]> = hashes(true).collect();
+    let mut read: SmallVec<u64, 32> = hashes(true).collect();
     read.sort_unstable();
     hashes(false).any(|hash| read.binary_search(&hash).is_ok())
 }

@@ -198,8 +198,8 @@ impl Transaction<'_> {
         }
     }
 
-    pub(super) fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<SmallVec<[KeyIndex; 2]>, Failure> {
-        let mut keys = SmallVec::<[KeyIndex; 2]>::new();
+    pub(super) fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<SmallVec<KeyIndex, 2>, Failure> {
+        let mut keys = SmallVec::<KeyIndex, 2>::new();
         let is_removal = command.spec.is_removal(&command.args, || self.environment.now_ms);
         for (namespace, key) in command.keys() {
             let key = self.declare(namespace, &key_text(key))?;

@@ -129,8 +129,8 @@ pub(crate) fn put_cache_status(status: CacheStatus, head: &mut impl HeaderSink) 
         // A negative TTL means stale (RFC 9211, section 2.4). Nodes do not report for how long an item has been stale.
         Some(0) => head.put(CACHE_STATUS, b"Ringhold; hit; ttl=-1; detail=stale"),
         Some(ttl_s) => {
-            let mut text = SmallVec::<[u8; 48]>::from_slice(b"Ringhold; hit; ttl=");
-            text.extend_from_slice(number.format(ttl_s).as_bytes());
+            let mut text = SmallVec::<u8, 48>::from(b"Ringhold; hit; ttl=");
+            text.extend(number.format(ttl_s).as_bytes());
             head.put(CACHE_STATUS, &text);
         }
     }
