@@ -36,6 +36,9 @@ use std::{collections::BTreeMap, process::ExitCode};
 use cli::{Cli, Command};
 use failure::Failure;
 use settings::{Given, Role};
+// Only the slow suites use it, but a dev-dependency cannot be optional.
+#[cfg(feature = "slow-tests")]
+use testcontainers as _;
 
 #[global_allocator]
 static ALLOCATOR: memory::Allocator = memory::Allocator;

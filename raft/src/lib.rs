@@ -20,6 +20,8 @@
 //! Reading order: `options` → `node` → `handle` → `identity` → `bootstrap` → `lifecycle` → `election` → `lease` →
 //! `leasing` → `leader` → `network` → `service` → `state_machine` → `store`.
 
+#![expect(clippy::result_large_err, reason = "openraft's errors are large, and its traits prescribe them")]
+
 mod agreed_time;
 mod announce;
 pub mod any_bytes;

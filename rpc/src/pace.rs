@@ -80,9 +80,8 @@ impl Pace {
     pub async fn watch(&self) {
         loop {
             self.next(WATCH_PERIOD).await;
-            let _ = self
-                .quiet_periods
-                .fetch_update(Relaxed, Relaxed, |quiet| (quiet < self.idle_after).then_some(quiet + 1));
+            let _ =
+                self.quiet_periods.try_update(Relaxed, Relaxed, |quiet| (quiet < self.idle_after).then_some(quiet + 1));
         }
     }
 }

@@ -43,7 +43,8 @@ pub(super) async fn repeat(
             let pause = match work().await {
                 Ok(()) => every,
                 Err(failure) => {
-                    failure.report();
+                    // The series goes on, so the exit code is not needed.
+                    let _ = failure.report();
                     if matches!(failure, Failure::Omissions(_)) { every } else { every.min(RETRY_AFTER) }
                 }
             };

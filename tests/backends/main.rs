@@ -5,7 +5,6 @@
 //! tests.
 #![cfg(target_os = "linux")]
 #![expect(unreachable_pub, reason = "a test binary exports nothing, so `pub` only shares helpers between its modules")]
-#![expect(clippy::unwrap_used, reason = "it is a test that ends where a driver fails")]
 
 mod behind;
 mod changes;

@@ -150,7 +150,7 @@ async fn keeps_the_promises(store: &str, flag: [&str; 2], slow_path: &str) {
 async fn writes_wait_again_when_only_a_replica_lags(rig: &Rig, set_fault: fn(&Disk, bool)) {
     rig.disks[1..].iter().for_each(|disk| set_fault(disk, true));
     let writing = async {
-        for n in 0.. {
+        for n in 0..u64::MAX {
             rig.api.set(&rig.keys[0][0], json!(n)).await;
         }
     };

@@ -143,8 +143,8 @@ async fn when_all_restart_the_configuration_stays_and_memory_is_empty() {
     fill(&api, 100).await;
     api.in_namespace("tenant").set("k", json!(1)).await;
     let config = api.patch("/api/cache/config", &json!({"max_items": 4_321, "default_ttl": 99})).await.ok();
-    for number in 0..3 {
-        cluster.nodes[number].kill();
+    for node in &mut cluster.nodes {
+        node.kill();
     }
     for number in 0..3 {
         cluster.restart(number);

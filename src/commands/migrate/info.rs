@@ -45,7 +45,12 @@ impl Info {
 /// Returns one field of the reply to `HELLO`. Every ACL user may run that command, and servers that are too old for it have no ACLs.
 pub(super) async fn hello(server: &mut Connection, field: &str) -> Result<Option<String>, Failure> {
     let Ok(Value::Array(fields)) = server.try_call(cmd("HELLO").arg(2)).await? else { return Ok(None) };
-    Ok(fields.chunks_exact(2).find(|pair| text(&pair[0]).as_deref() == Some(field)).and_then(|pair| text(&pair[1])))
+    Ok(fields
+        .as_chunks()
+        .0
+        .iter()
+        .find(|[name, _]| text(name).as_deref() == Some(field))
+        .and_then(|[_, value]| text(value)))
 }
 
 /// Returns the text of a bulk string.

@@ -105,8 +105,8 @@ async fn when_all_nodes_are_gone_at_once_the_ranges_begin_empty_and_that_is_coun
     let mut cluster = Cluster::start_for_faults().await;
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
-    for number in 0..3 {
-        cluster.nodes[number].kill();
+    for node in &mut cluster.nodes {
+        node.kill();
     }
     for number in 0..3 {
         cluster.restart(number);

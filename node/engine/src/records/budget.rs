@@ -109,7 +109,7 @@ impl Budget {
     /// Moves the ceilings halfway down to the usage. The other half stays free for replicated records.
     pub(crate) fn lower_ceilings(&self) {
         for Counter { used, ceiling, .. } in [&self.items, &self.bytes] {
-            let _ = ceiling.fetch_update(Relaxed, Relaxed, |ceiling| Some(ceiling.midpoint(used.load(Relaxed))));
+            let _ = ceiling.try_update(Relaxed, Relaxed, |ceiling| Some(ceiling.midpoint(used.load(Relaxed))));
         }
     }
 
@@ -167,13 +167,13 @@ impl Counter {
             let fits = |sum: &u64| *sum <= max || (margin == Margin::None && *sum <= self.bound(used, max));
             used.checked_add(amount).filter(fits)
         };
-        self.used.fetch_update(Relaxed, Relaxed, room).is_ok()
+        self.used.try_update(Relaxed, Relaxed, room).is_ok()
     }
 
     /// Stops at zero. A counter that wrapped around would make the node evict everything and refuse all writes.
     fn release(&self, amount: u64) {
         let lower = |used: u64| Some(used.saturating_sub(amount));
-        if amount > 0 && self.used.fetch_update(Relaxed, Relaxed, lower).is_ok_and(|used| used < amount) {
+        if amount > 0 && self.used.try_update(Relaxed, Relaxed, lower).is_ok_and(|used| used < amount) {
             self.underflows.fetch_add(1, Relaxed);
         }
     }

@@ -189,8 +189,7 @@ impl Search {
     /// that are not linearized yet. An operation can be next only if it began before that time.
     fn candidates(&self, configuration: &Configuration) -> (Vec<usize>, u64) {
         let (mut found, mut first_end) = (Vec::new(), u64::MAX);
-        for at in configuration.first_open()..self.known.len() {
-            let op = &self.known[at];
+        for (at, op) in self.known.iter().enumerate().skip(configuration.first_open()) {
             if op.begin >= first_end {
                 break;
             }

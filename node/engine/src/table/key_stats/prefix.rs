@@ -292,7 +292,7 @@ fn before_colon(word: u64) -> Option<(u64, usize)> {
     }
     // The lowest set bit of `found` is the top bit of the first `:`, and `below` masks all bits under it. Shifting that
     // mask right by seven leaves only the bytes before the `:`.
-    let below = (found & found.wrapping_neg()) - 1;
+    let below = found.isolate_lowest_one() - 1;
     Some((word & (below >> 7), found.trailing_zeros() as usize / 8))
 }
 

@@ -34,7 +34,7 @@ impl Budget {
     /// Spends the tokens for one extra call. Returns `false` if there are too few.
     #[inline]
     pub(super) fn spend(&self) -> bool {
-        self.saved.fetch_update(Relaxed, Relaxed, |saved| (saved >= EXTRA_COST).then(|| saved - EXTRA_COST)).is_ok()
+        self.saved.try_update(Relaxed, Relaxed, |saved| (saved >= EXTRA_COST).then(|| saved - EXTRA_COST)).is_ok()
     }
 
     /// Charges further calls that go with an allowed one, even if that leaves a debt.

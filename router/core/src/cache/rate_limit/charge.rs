@@ -121,7 +121,7 @@ impl Cache {
         match self.operations_quota(namespace).filter(|_| keys > 0) {
             // `caller` carries the prepayment of the surrounding transaction, if there is one. That prepayment covers
             // only a script's first command (`is_request` is false), so pass `caller` to `charge_whole` only then.
-            Some(quota) => self.charge_whole(quota, keys, Some(caller).filter(|_| !is_request)).await,
+            Some(quota) => self.charge_whole(quota, keys, (!is_request).then_some(caller)).await,
             None => Ok(()),
         }
     }

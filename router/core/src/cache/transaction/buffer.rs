@@ -385,7 +385,7 @@ impl Keyspace for View<'_> {
             structure.edit(edit);
             let (size, is_empty) = (structure.size(), structure.is_empty());
             let record = self.new_record(edit.kind, Content::Structure(structure), size);
-            self.changes.push((key, Change::Replace(Some(record).filter(|_| !is_empty))));
+            self.changes.push((key, Change::Replace((!is_empty).then_some(record))));
         } else if !members.is_empty() {
             self.changes
                 .push((key, Change::Members(members, length + u64::from(edited.added) - u64::from(edited.removed))));

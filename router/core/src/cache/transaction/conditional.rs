@@ -56,7 +56,7 @@ impl Conditional {
 /// Returns the condition that a key still has this version, or is still missing.
 pub(super) fn as_seen(version: Option<Version>) -> Option<Condition> {
     let condition = version.map_or(Condition::Absent, |version| Condition::OneOf(vec![version]));
-    Some(condition).filter(|_| !FailPoint::OverwriteUnseen.is_set())
+    (!FailPoint::OverwriteUnseen.is_set()).then_some(condition)
 }
 
 /// Returns the failure of a transaction that times out because other clients keep changing a key.
