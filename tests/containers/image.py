@@ -25,7 +25,7 @@ MAIN = """fn main() {
     print!("{} {} {}", inner::number(), env!("BUILT_AS"), option_env!("RINGHOLD_VERSION").unwrap_or("unversioned"));
 }"""
 BUILD_SCRIPT = """fn main() {
-    println!("cargo::rustc-env=BUILT_AS={}", std::env::var("OUT_DIR").unwrap().split('/').rev().nth(3).unwrap());
+    println!("cargo::rustc-env=BUILT_AS={}", std::env::var("OUT_DIR").unwrap().split('/').nth(2).unwrap());
 }"""
 LIBRARY = "pub fn number() -> String { itoa::Buffer::new().format(%d).to_owned() }"
 

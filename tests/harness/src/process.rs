@@ -26,13 +26,14 @@ pub fn release_binary() -> Option<String> {
 
 /// Returns the path of the [`release_binary`], or else of the `ringhold` binary that was built with the running tests.
 ///
-/// Cargo passes that in the environment. A test binary that is run directly, for example in a debugger, finds it above
-/// its own `deps` folder.
+/// Cargo passes that in the environment. A test binary that is run directly, for example in a debugger, finds it beside
+/// the `build` folder that it is in.
 pub fn binary() -> &'static str {
     static PATH: LazyLock<String> = LazyLock::new(|| {
         release_binary().or_else(|| env::var("CARGO_BIN_EXE_ringhold").ok()).unwrap_or_else(|| {
             let test = env::current_exe().expect("a test knows its program");
-            test.parent().expect("a test is in a folder").with_file_name("ringhold").display().to_string()
+            let build = test.ancestors().find(|folder| folder.ends_with("build")).expect("Cargo builds tests there");
+            build.with_file_name("ringhold").display().to_string()
         })
     });
     &PATH
