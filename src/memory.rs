@@ -19,16 +19,17 @@ const OPTIONS: [(mi::mi_option_t, c_long); 5] = [
     // mimalloc's default of one second, a cache whose value sizes shift would hold both the old pages and the new ones.
     (mi::mi_option_purge_delay, 100),
     (mi::mi_option_arena_purge_mult, 1),
-    // The other options limit the pages that each thread keeps per size class, which other threads cannot fill. With
-    // them, 64 threads that fill a cache with shifting value sizes retain 90 MiB, against 300 MiB with the defaults.
+    // The other options limit the pages that each thread keeps per size class, which other threads cannot fill. With the
+    // defaults, 64 threads that fill a cache with shifting value sizes retain hundreds of MiB.
     //
     // A thread frees its empty pages after this many slow-path allocations (default 10,000).
     (mi::mi_option_generic_collect, 1_000),
     // A thread that frees a block in an abandoned page reclaims that page only if it has none of that size class.
     // `page_reclaim_on_free` would forbid it altogether, but mimalloc reads that option before `main` starts.
     (mi::mi_option_page_max_reclaim, 0),
-    // A thread retains no full pages (default 2).
-    (mi::mi_option_page_full_retain, 0),
+    // A thread retains one full page (default 2). With none, a request's temporary block would leave a hole in each page,
+    // which is too small for mimalloc to refill or for a compaction to close.
+    (mi::mi_option_page_full_retain, 1),
 ];
 /// The interval at which an otherwise idle process returns freed pages to the system.
 const PURGE_EVERY: Duration = Duration::from_secs(1);
