@@ -1,6 +1,7 @@
 //! The envelope of every value that this crate stores: a version byte, a checksum, and then the value in postcard
 //! format. Sealing here does not encrypt.
 
+use ringhold_model::wire::{decode_next, encode_onto};
 use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
@@ -30,7 +31,7 @@ const HEADER: usize = 1 + 8;
 pub(crate) fn seal<T: Serialize>(tag: u64, value: &T) -> Result<Vec<u8>, SealError> {
     let mut bytes = vec![0; HEADER];
     bytes[0] = VERSION;
-    postcard::to_extend(value, &mut bytes).map_err(|error| SealError {
+    encode_onto(value, &mut bytes).map_err(|error| SealError {
         name: "a value".to_owned(),
         why: error.to_string(),
         is_newer: false,
@@ -61,7 +62,8 @@ pub(crate) fn open<T: DeserializeOwned>(tag: u64, name: &str, bytes: &[u8]) -> R
         return Err(corrupt("wrong checksum"));
     }
     // The bytes are as they were written, so a value that does not decode has a variant that a later release added.
-    postcard::from_bytes(body).map_err(|error| SealError { is_newer: true, ..corrupt(&error.to_string()) })
+    let (value, _) = decode_next(body).map_err(|error| SealError { is_newer: true, ..corrupt(&error.to_string()) })?;
+    Ok(value)
 }
 
 fn checksum(tag: u64, body: &[u8]) -> u64 {

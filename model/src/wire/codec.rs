@@ -1,6 +1,6 @@
 //! Encodes and decodes messages with postcard.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, fmt};
 
 use postcard::{DeserializerError, SerializerError, UnexpectedEnd, ser_flavors::Flavor};
 use serde::{Deserialize, Serialize};
@@ -8,8 +8,20 @@ use thiserror::Error;
 
 /// postcard's error for a value that cannot be written to a vector.
 pub(crate) type EncodeError = SerializerError<Infallible, Infallible>;
-/// postcard's error for a value that cannot be read from a slice.
-pub(crate) type DecodeError = DeserializerError<UnexpectedEnd, Infallible>;
+
+/// The reason why bytes cannot be decoded. postcard itself gives only the name of a variant, such as `Pop`.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub struct DecodeError(pub(crate) DeserializerError<UnexpectedEnd, Infallible>);
+
+impl fmt::Display for DecodeError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            DeserializerError::Decode(postcard::DecodeError::Pop(_)) => out.write_str("it ends too early"),
+            DeserializerError::TrailingBytes => out.write_str("more bytes follow its end"),
+            other => write!(out, "it has an invalid value ({other})"),
+        }
+    }
+}
 
 /// The error for a message that cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -28,12 +40,12 @@ pub fn encode<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, WireError> 
 
 /// Decodes a message from the start of `bytes`, and returns it with the remaining bytes.
 pub fn decode_next<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), WireError> {
-    Ok(postcard::take_from_bytes(bytes)?)
+    Ok(postcard::take_from_bytes(bytes).map_err(DecodeError)?)
 }
 
 /// Decodes a message, which may borrow from `bytes`. Trailing bytes are an error.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, WireError> {
-    Ok(postcard::from_bytes_exact(bytes)?)
+    Ok(postcard::from_bytes_exact(bytes).map_err(DecodeError)?)
 }
 
 /// Appends the encoded message to `out`. After an error, `out` may end in a partial message.
@@ -74,5 +86,12 @@ mod tests {
         let mut out = b"before".to_vec();
         encode_onto(&message, &mut out).unwrap();
         assert_eq!(&out[6..], encode(&message).unwrap());
+    }
+
+    #[test]
+    fn an_error_names_its_cause_in_words() {
+        let errors = [&[][..], &[1, 0], &[7]].map(|bytes| decode::<bool>(bytes).unwrap_err().to_string());
+        let causes = ["it ends too early", "more bytes follow its end", "it has an invalid value (BadBool)"];
+        assert_eq!(errors, causes.map(|cause| format!("malformed message: {cause}")));
     }
 }

@@ -53,8 +53,8 @@ pub use analytics::{
 pub use backup::{DATA_KEY_BYTES, DataKeyRequest, ForeignRowsRequest};
 pub use behind::{BehindQueue, BehindReply, BehindRequest, DeadLetter, Letters};
 pub use changes::{CHANGES_WAIT_MS, ChangeEvent, ChangesPage, ChangesRequest, ChangesStart, LogCursor};
-pub(crate) use codec::{DecodeError, EncodeError};
-pub use codec::{WireError, decode, decode_next, encode, encode_onto};
+pub(crate) use codec::EncodeError;
+pub use codec::{DecodeError, WireError, decode, decode_next, encode, encode_onto};
 pub use compression::{CompressionReply, CompressionRequest};
 pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,

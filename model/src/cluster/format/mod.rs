@@ -93,7 +93,7 @@ pub(super) fn decode_version_7(body: &[u8]) -> Result<ClusterState, FormatFault>
 
 /// Deserializes one value from `body`, and rejects trailing bytes.
 pub(super) fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
-    match postcard::take_from_bytes(body).map_err(FormatFault::Damaged)? {
+    match postcard::take_from_bytes(body).map_err(DecodeError).map_err(FormatFault::Damaged)? {
         (value, []) => Ok(value),
         (_, rest) => Err(FormatFault::TrailingBytes(rest.len())),
     }
