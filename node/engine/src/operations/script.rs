@@ -113,8 +113,7 @@ impl OneKey<'_> {
         const LEAD_US_MAX: u64 = 1_000_000;
         let now_us = self.stage.context.now.wall_ms * 1_000;
         let next = |last: u64| if (now_us..now_us + LEAD_US_MAX).contains(&last) { last + 1 } else { now_us };
-        let last = self.stage.engine.shared.script_time_us.try_update(Relaxed, Relaxed, |last| Some(next(last)));
-        last.map_or(now_us, next)
+        next(self.stage.engine.shared.script_time_us.update(Relaxed, Relaxed, next))
     }
 }
 
