@@ -170,16 +170,20 @@ impl<'a> Transaction<'a> {
     /// and the next attempt acquires all keys from the start.
     ///
     /// # Errors
-    /// The key is outside the caller's patterns.
+    /// The key is outside the caller's patterns, or the router lacks the memory for so many keys.
     pub fn declare(&mut self, namespace: &str, key: &str) -> Result<KeyIndex, Failure> {
         self.terms.caller.check_key(key)?;
-        Ok(self.keys.add(namespace, key))
+        let key = self.keys.add(namespace, key);
+        if self.keys.all.len() > ISOLATED_KEYS_MAX {
+            self.reserve_memory()?;
+        }
+        Ok(key)
     }
 
     /// Adds a key that must still have the version that the client has seen.
     ///
     /// # Errors
-    /// The key is outside the caller's patterns.
+    /// As for [`Transaction::declare`].
     pub fn watch(&mut self, watched: &Watched) -> Result<(), Failure> {
         let key = self.declare(&watched.namespace, &watched.key)?;
         self.watched.push((key, watched.version));

@@ -17,14 +17,17 @@ impl Transaction<'_> {
 
     /// Counts the buffer against the router's budget. Nothing has been committed, so a refusal changes nothing.
     pub(super) fn check_memory(&mut self) -> Result<(), Abort> {
-        let bytes = self.buffer.built_bytes();
+        self.reserve_memory().map_err(Abort::Failed)?;
+        if self.buffer.built_bytes() > BYTES_MAX { self.check_quotas() } else { Ok(()) }
+    }
+
+    /// Reserves the memory of the buffer and the keys. Each declared key is counted at once, because a command on all of them
+    /// fills the buffer in one step.
+    pub(super) fn reserve_memory(&mut self) -> Result<(), Failure> {
         // The keys of a smaller transaction are counted with its request.
         let key_bytes = self.keys.all.len().saturating_sub(ISOLATED_KEYS_MAX) * TRANSACTION_KEY_BYTES;
-        self.memory
-            .resize(bytes + key_bytes)
-            .and_then(|()| self.memory.check())
-            .map_err(|error| Abort::Failed(error.into()))?;
-        if bytes > BYTES_MAX { self.check_quotas() } else { Ok(()) }
+        self.memory.resize(self.buffer.built_bytes() + key_bytes)?;
+        Ok(self.memory.check()?)
     }
 
     /// Fails if the buffered records exceed their namespace's quota by themselves. A transaction under holds learns that
