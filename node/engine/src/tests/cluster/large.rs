@@ -62,7 +62,7 @@ fn write<'a>(world: &mut World, key: &str, action: impl Fn(u64) -> Action<'a>) {
         world.check_limits();
         match executed.outcomes.pop().unwrap() {
             Outcome::Stored { .. } | Outcome::Edited { .. } => return,
-            Outcome::Failed(Fault::Busy | Fault::MakingRoom) => world.mono_ms += 20,
+            Outcome::Failed(Fault::MakingRoom) => world.mono_ms += 20,
             other => panic!("{key}: {other:?}"),
         }
     }

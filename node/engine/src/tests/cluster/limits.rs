@@ -145,10 +145,7 @@ fn removals_that_follow_make_room_in_one_step() {
     world.deliver_all();
     for executed in waiting {
         let outcome = settled(executed);
-        assert!(
-            matches!(outcome, Outcome::Stored { .. } | Outcome::Failed(Fault::Overloaded | Fault::NoRoom)),
-            "{outcome:?}"
-        );
+        assert!(matches!(outcome, Outcome::Stored { .. } | Outcome::Failed(Fault::NoRoom)), "{outcome:?}");
     }
     world.check_limits();
     world.assert_equal(0);

@@ -47,7 +47,7 @@ fn store(world: &mut World, namespace: NamespaceId, key: &str, new: &New<'_>) {
         (0..2).for_each(|_| world.nudge_all());
         match settled(executed) {
             Outcome::Stored { .. } => return,
-            Outcome::Failed(Fault::Busy | Fault::MakingRoom) => world.mono_ms += 1_000,
+            Outcome::Failed(Fault::MakingRoom) => world.mono_ms += 1_000,
             other => panic!("{key}: {other:?}"),
         }
     }
