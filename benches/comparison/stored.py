@@ -101,13 +101,16 @@ class Bare:
         self.database.execute("CREATE TABLE items (id BLOB PRIMARY KEY, item_key TEXT, body BLOB)")
         self.ids = {key: hashlib.sha256(key.encode()).digest() for key in KEYS}
         self.paths = {key: str(folder / key) for key in KEYS}
+        self.versions = itertools.count()
         for path in self.paths.values():
             Path(path).write_text(SMALL_VALUE)
 
     def write_rows(self, keys: list[str]) -> None:
+        # SQLite writes no page for a row that gets the value it already has.
+        value = str(next(self.versions)).ljust(len(SMALL_VALUE), "v")
         for start in range(0, len(keys), BATCH):
             with self.database:
-                rows = [(self.ids[key], key, SMALL_VALUE) for key in keys[start : start + BATCH]]
+                rows = [(self.ids[key], key, value) for key in keys[start : start + BATCH]]
                 self.database.executemany("INSERT INTO items VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET body = excluded.body", rows)
 
     def read_rows(self, keys: list[str]) -> None:
