@@ -262,9 +262,9 @@ fn answer(outcome: Outcome<'_>) -> Answer {
         Outcome::Hit(item) => Answer::Hit(item.value.to_vec(), item.version),
         Outcome::Miss => Answer::Miss,
         Outcome::Stored { version, .. } | Outcome::Swapped { version, .. } => Answer::Stored(version),
-        Outcome::Conflict(Conflict::Unmet { version, .. } | Conflict::Overflow { version }) => {
-            Answer::Conflict(version)
-        }
+        Outcome::Conflict(
+            Conflict::Unmet { version, .. } | Conflict::Overflow { version } | Conflict::OutOfBounds { version },
+        ) => Answer::Conflict(version),
         Outcome::Conflict(Conflict::NotInteger { version } | Conflict::OtherKind { version }) => {
             Answer::Conflict(Some(version))
         }

@@ -148,6 +148,12 @@ pub(crate) struct IncrArgs {
     /// The starting value if the key does not exist
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]
     pub(crate) initial: i64,
+    /// Fail and change nothing if the sum would be lower than this
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+    pub(crate) min: Option<i64>,
+    /// Fail and change nothing if the sum would be higher than this
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+    pub(crate) max: Option<i64>,
     /// TTL of a new item; an existing one keeps its own. Given as seconds or a duration such as 10m or 1h30m; 0 means no expiry
     /// [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl)]

@@ -16,8 +16,9 @@ use crate::{
 };
 
 pub(super) async fn incr(arguments: &IncrArgs, client: &Client) -> Result<(), Failure> {
-    let IncrArgs { key, by, initial, ttl, target } = arguments;
-    let body = given(json!({"by": by, "initial": initial, "ttl": ttl, "backend": target.backend}));
+    let IncrArgs { key, by, initial, min, max, ttl, target } = arguments;
+    let body =
+        given(json!({"by": by, "initial": initial, "min": min, "max": max, "ttl": ttl, "backend": target.backend}));
     let response = call(client, "/api/cache/incr", key, body).await?;
     client.show(&response, || Ok(response.field("value")?.get().to_owned()))
 }

@@ -39,6 +39,13 @@ pub async fn change_items(api: &Api, backend: &str) {
     call("incr/n", json!({"by": i64::MAX})).await.refused(409, "integer_overflow");
     assert_eq!(item(api, backend, "word").await.expect("it is there")["value"], "a");
 
+    // Increments that wait for each other share a write, and each is judged by its own sum.
+    let takes = futures_util::future::join_all((0..20).map(|_| call("incr/n", json!({"by": -5, "min": 0})))).await;
+    let refused: Vec<_> = takes.iter().filter(|response| response.status != 200).collect();
+    refused.iter().for_each(|response| drop(response.refused(409, "out_of_bounds")));
+    assert_eq!((refused.len(), &item(api, backend, "n").await.expect("it is there")["value"]), (9, &json!(0)));
+    assert_eq!(call("incr/n", json!({"by": 55, "max": 55})).await.ok()["value"], 55);
+
     let swapped = call("getset/word", json!({"value": [1, 2], "ttl": 60})).await.ok();
     assert_eq!(swapped["cache_item"]["value"], "a", "{swapped}");
     assert_eq!(item(api, backend, "word").await.expect("it is there")["value"], json!([1, 2]));

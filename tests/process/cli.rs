@@ -136,6 +136,8 @@ fn atomic(cli: &Cli<'_>) {
     assert_eq!(cli.ok(&["incr", "n"]), "1\n");
     assert_eq!(cli.ok(&["incr", "n", "-5"]), "-4\n");
     assert_eq!(cli.json(&["incr", "m", "2", "--initial=-10", "--ttl", "60"])["value"], -8);
+    assert!(cli.fails(1, &["incr", "n", "-1", "--min", "-4"]).contains("out_of_bounds"));
+    assert!(cli.fails(1, &["incr", "n", "--max", "-4"]).contains("out_of_bounds"));
     assert!(cli.fails(1, &["incr", "greeting"]).contains("not_an_integer"));
     assert_eq!(cli.ok(&["getset", "m", "new", "--ttl", "60"]), "-8\n");
     assert_eq!(cli.json(&["getset", "m", "newer"])["cache_item"]["value"], "new");

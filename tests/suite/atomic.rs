@@ -29,6 +29,45 @@ async fn sixteen_clients_count_exactly() {
 }
 
 #[tokio::test]
+async fn buyers_get_exactly_the_stock_without_a_retry() {
+    let api = shared::api();
+    api.set("stock", json!(300)).await;
+    // Every second buyer records its orders in the same transaction.
+    let buyer = async |number: usize| {
+        for bought in 0.. {
+            let order = json!({"op": "set", "key": format!("order:{number}"), "value": bought + 1});
+            let reserve = json!({"op": "incr", "key": "stock", "by": -1, "min": 0});
+            let response = match number % 2 {
+                0 => incr(&api, "stock", json!({"by": -1, "min": 0})).await,
+                _ => api.post("/api/cache/transaction", &json!([order, reserve])).await,
+            };
+            if response.status != 200 {
+                response.refused(409, "out_of_bounds");
+                assert_eq!(api.value("stock").await, Some(json!(0)), "a buyer was refused while there was stock");
+                let recorded = (number % 2 == 1 && bought > 0).then(|| json!(bought));
+                assert_eq!(api.value(&format!("order:{number}")).await, recorded);
+                return bought;
+            }
+        }
+        unreachable!("the stock runs out")
+    };
+    assert_eq!(join_all((0..32).map(buyer)).await.into_iter().sum::<u64>(), 300);
+}
+
+#[tokio::test]
+async fn the_bounds_of_a_sum_are_inclusive_and_a_refusal_creates_nothing() {
+    let api = shared::api();
+    let refused = incr(&api, "n", json!({"by": 2, "initial": 9, "max": 10})).await.refused(409, "out_of_bounds");
+    assert_eq!((&refused["version"], api.value("n").await), (&Value::Null, None));
+    let made = incr(&api, "n", json!({"by": 1, "initial": 9, "min": 10, "max": 10})).await.ok();
+    let refused = incr(&api, "n", json!({"by": -1, "min": 10})).await.refused(409, "out_of_bounds");
+    assert_eq!((&refused["version"], api.value("n").await), (&made["version"], Some(json!(10))));
+    let take = json!({"op": "incr", "key": "n", "by": -6, "min": 0});
+    let refused = api.post("/api/cache/transaction", &json!([take, take])).await.refused(409, "out_of_bounds");
+    assert_eq!((&refused["index"], api.value("n").await), (&json!(1), Some(json!(10))));
+}
+
+#[tokio::test]
 async fn incr_makes_what_is_not_there_and_keeps_what_is() {
     let api = shared::api();
     let made = incr(&api, "n", json!({"by": -5, "initial": 100, "ttl": 600, "metadata": {"tags": ["t"]}})).await;

@@ -77,6 +77,19 @@ def test_transactions(cache: Client) -> None:
     assert (raised.value.body["index"], cache.get("n")) == (1, 5)
 
 
+def test_counters_stay_within_their_bounds(cache: Client) -> None:
+    assert (cache.incr("stock", 3, max=3), cache.incr("stock", -2, min=0)) == (3, 1)
+    for beyond in (
+        lambda: cache.incr("stock", -2, min=0),
+        lambda: cache.incr("stock", 3, max=3),
+        lambda: cache.transact(Transaction().set("order", 1).incr("stock", -2, min=0)),
+        lambda: cache.transact(Transaction().incr("stock", 3, max=3)),
+    ):
+        with pytest.raises(ConflictError, match="out_of_bounds"):
+            beyond()
+    assert (cache.get("stock"), cache.get("order")) == (1, None)
+
+
 def test_hashes_and_sets(cache: Client) -> None:
     fields: dict[Key, Key] = {key: key for key in KEYS}
     assert cache.hset("h", fields, ttl=600) == len(KEYS)

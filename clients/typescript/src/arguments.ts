@@ -135,6 +135,7 @@ const item = { ttl: finite, staleTtl: finite, tags, lease: any, ...storage };
 // The tags of a load often come from data, so one that is not a string only keeps its result from being cached.
 const loadTags = is('an array of strings', (value) => isText(value) || Array.isArray(value));
 const load = { ttl: any, staleTtl: any, tags: loadTags, lease: any, serializer, ...storage };
+const counter = { min: any, max: any, ttl: finite, ...storage };
 const change = some({ ttl: finite });
 const range = some({ limit: count, reverse: flag }, forOneKey);
 const amount = optional(finite);
@@ -155,7 +156,7 @@ const OPERATIONS = new Map<unknown, Check>(
     get: {},
     delete: {},
     set: { value: any, ...item },
-    incr: { by: any, ttl: finite, ...storage },
+    incr: { by: any, ...counter },
   }).map(([op, own]) => [
     op,
     options(
@@ -203,7 +204,7 @@ const ASYNC_METHODS: Record<string, Check[]> = {
   ],
   delete: [key, some({ ifVersion: text, backend: text }, forOneKey)],
   touch: [key, optional(finite), inBackend],
-  incr: [key, any, some({ ttl: finite, ...storage })],
+  incr: [key, any, some(counter)],
   getMany: [keys, inBackend],
   setMany: [entries, some(item)],
   deleteMany: [keys, inBackend],

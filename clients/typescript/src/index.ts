@@ -5,7 +5,7 @@ export type { ApiKey } from './credential.js';
 export type { Backend, BackendOptions, Item, ItemOptions, Key, RawItem, StorageOptions, Strategy } from './encoding.js';
 export { BatchError, ConflictError, type ErrorBody, RingholdError, UnavailableError } from './errors.js';
 export type { CacheEvent, EventOptions } from './events.js';
-export type { Conditions, KeySelection, Operation, OperationResult } from './items.js';
+export type { Conditions, CounterOptions, KeySelection, Operation, OperationResult } from './items.js';
 export type { LoadOptions, Serializer } from './load.js';
 export type { LocalCacheOptions } from './local.js';
 export type { Config, ConfigChanges } from './management.js';

@@ -38,6 +38,15 @@ export interface KeySelection extends BackendOptions {
   pattern?: string;
 }
 
+/** The options of an increment. `ttl`, `strategy` and `metadata` apply only to a new counter. */
+export interface CounterOptions extends StorageOptions {
+  /** The lowest allowed sum. Below it, nothing changes and the call throws a `ConflictError`. */
+  min?: number;
+  /** The highest allowed sum. */
+  max?: number;
+  ttl?: number;
+}
+
 /** One operation of a transaction. A `get` with a condition guards the others. */
 export type Operation = { key: Key } & Conditions &
   BackendOptions &
@@ -45,7 +54,7 @@ export type Operation = { key: Key } & Conditions &
     | { op: 'get' }
     | { op: 'delete' }
     | ({ op: 'set'; value: unknown } & ItemOptions)
-    | ({ op: 'incr'; by?: number; ttl?: number } & StorageOptions)
+    | ({ op: 'incr'; by?: number } & CounterOptions)
   );
 
 /** The item for `get`, the version for `set`, whether the key existed for `delete`, and the sum for `incr`. */
@@ -112,9 +121,9 @@ export class Items {
     return (await this.post<Result>('touch', key, { ttl, backend })).found;
   }
 
-  /** Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter. */
-  async incr(key: Key, by = 1, options: { ttl?: number } & StorageOptions = {}): Promise<number> {
-    return exactSum((await this.post<Result>('incr', key, { by: checkedAmount(by), ...encodeOptions(options) })).value);
+  /** Adds to a counter that starts at 0, and returns the sum. */
+  async incr(key: Key, by = 1, options: CounterOptions = {}): Promise<number> {
+    return exactSum((await this.post<Result>('incr', key, encodeIncrement(by, options))).value);
   }
 
   /** Returns the values in the order of the keys. If some keys fail, it throws a `BatchError` that has the other values. */
@@ -328,9 +337,14 @@ function complete({ results, errors }: Batch): Result[] {
 }
 
 /** JSON would turn NaN into null, which the API takes as 1. */
-function checkedAmount(by: number): number {
+function encodeIncrement(by: number, options: CounterOptions) {
   if (!Number.isSafeInteger(by)) throw new RangeError(`A counter cannot be incremented by ${by}`);
-  return by;
+  const { min, max } = options;
+  // JSON would turn NaN into null, which means no bound.
+  for (const bound of [min ?? 0, max ?? 0]) {
+    if (!Number.isSafeInteger(bound)) throw new RangeError(`A counter cannot have the bound ${bound}`);
+  }
+  return { by, min, max, ...encodeOptions(options) };
 }
 
 const encodeConditions = ({ ifAbsent, ifVersion }: Conditions) => ({ if_absent: ifAbsent, if_version: ifVersion });
@@ -343,7 +357,5 @@ function encodeOperation(operation: Operation) {
     ...encodeConditions(operation),
   };
   if (operation.op === 'set') return { ...head, ...encodeItem(head.key, operation.value, operation) };
-  return operation.op === 'incr'
-    ? { ...head, by: checkedAmount(operation.by ?? 1), ...encodeOptions(operation) }
-    : head;
+  return operation.op === 'incr' ? { ...head, ...encodeIncrement(operation.by ?? 1, operation) } : head;
 }

@@ -95,6 +95,16 @@ clusterTest('transactions', async ({ cache }) => {
   equal(await cache.get('n'), 5);
 });
 
+clusterTest('counters stay within their bounds', async ({ cache }) => {
+  deepEqual([await cache.incr('stock', 3, { max: 3 }), await cache.incr('stock', -2, { min: 0 })], [3, 1]);
+  const beyond = { name: 'ConflictError', code: 'out_of_bounds' };
+  await rejects(cache.incr('stock', -2, { min: 0 }), beyond);
+  await rejects(cache.incr('stock', 3, { max: 3 }), beyond);
+  await rejects(cache.transact([{ op: 'incr', key: 'stock', by: -2, min: 0 }]), beyond);
+  await rejects(cache.incr('stock', -2, { min: NaN }), RangeError);
+  equal(await cache.get('stock'), 1);
+});
+
 clusterTest('hashes and sets', async ({ cache }) => {
   const fields = new Map(KEYS.map((key) => [key, key]));
   equal(await cache.hset('h', fields, { ttl: 600 }), KEYS.length);

@@ -291,6 +291,14 @@ pub enum Condition {
     OneOf(Vec<Version>),
     /// The key has no live record with any of these versions.
     NoneOf(Vec<Version>),
+    /// The sum of an increment is within these bounds. Any other write meets this condition. It needs
+    /// [`BOUNDED_SUMS`](crate::FeatureLevel::BOUNDED_SUMS).
+    SumWithin {
+        /// The lowest allowed sum.
+        min: i64,
+        /// The highest allowed sum.
+        max: i64,
+    },
 }
 
 impl Condition {
@@ -302,7 +310,13 @@ impl Condition {
             Self::Present => version.is_some(),
             Self::OneOf(versions) => version.is_some_and(|version| versions.contains(&version)),
             Self::NoneOf(versions) => version.is_none_or(|version| !versions.contains(&version)),
+            Self::SumWithin { .. } => true,
         }
+    }
+
+    /// Returns whether the condition lets an increment have this sum.
+    pub fn allows_sum(&self, sum: i64) -> bool {
+        !matches!(self, Self::SumWithin { min, max } if !(*min..=*max).contains(&sum))
     }
 
     /// Returns the index of the first of `conditions` that does not hold.
@@ -335,6 +349,11 @@ pub enum Conflict {
     OtherKind {
         /// The version of the current record.
         version: Version,
+    },
+    /// The sum of the increment would not meet its [`Condition::SumWithin`].
+    OutOfBounds {
+        /// The version of the current record, or `None` if the key is missing.
+        version: Option<Version>,
     },
 }
 

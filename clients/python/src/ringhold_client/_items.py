@@ -114,13 +114,18 @@ class Items:
         key: Key,
         by: int = 1,
         *,
+        min: int | None = None,
+        max: int | None = None,
         ttl: int | None = None,
         backend: Backend | None = None,
         strategy: Strategy | None = None,
         metadata: Metadata | None = None,
     ) -> int:
-        """Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter."""
-        name, body = encode_key(key), given(by=by) | item_options(ttl, 0, (), backend, strategy, metadata)
+        """Adds to a counter that starts at 0, and returns the sum. `ttl`, `strategy` and `metadata` apply only to a new counter.
+
+        If the sum would be below `min` or above `max`, it changes nothing and raises a `ConflictError`.
+        """
+        name, body = encode_key(key), given(by=by, min=min, max=max) | item_options(ttl, 0, (), backend, strategy, metadata)
         with self._writing([name], backend):
             return int((await self._transport.call("POST", key_path("incr", name), body))["value"])
 

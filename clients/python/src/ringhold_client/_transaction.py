@@ -54,14 +54,17 @@ class Transaction:
         key: Key,
         by: int = 1,
         *,
+        min: int | None = None,
+        max: int | None = None,
         ttl: int | None = None,
         if_version: str | None = None,
         backend: Backend | None = None,
         strategy: Strategy | None = None,
         metadata: Metadata | None = None,
     ) -> Self:
-        """Adds to a counter. The result is the sum."""
-        return self._add("incr", key, False, if_version, given(by=by) | item_options(ttl, 0, (), backend, strategy, metadata))
+        """Adds to a counter. The result is the sum. One below `min` or above `max` fails the whole transaction."""
+        fields = given(by=by, min=min, max=max) | item_options(ttl, 0, (), backend, strategy, metadata)
+        return self._add("incr", key, False, if_version, fields)
 
     def _add(self, op: str, key: Key, if_absent: bool, if_version: str | None, fields: dict[str, Any]) -> Self:
         self.operations.append(given(op=op, key=encode_key(key), if_absent=if_absent or None, if_version=if_version) | fields)

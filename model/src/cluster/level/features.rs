@@ -45,6 +45,8 @@ impl FeatureLevel {
     pub const WAITS_OPTION: Self = Self::V8;
     /// A node adds the statistics of stored items to its others on request.
     pub const STORED_STATS: Self = Self::V8;
+    /// An increment can have a lower and an upper bound.
+    pub const BOUNDED_SUMS: Self = Self::V8;
 
     /// Lists the main features of this release that a cluster at this level lacks, as operators know them.
     pub fn missing_features(self) -> String {

@@ -8,7 +8,7 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use ringhold_model::{
     OpId, Version,
     events::EventName,
-    wire::{Action, Edit, Fault, HOLD_MS, NewRecord, PointOp, Step},
+    wire::{Action, Condition, Edit, Fault, HOLD_MS, NewRecord, PointOp, Step},
 };
 
 use super::{
@@ -191,11 +191,14 @@ impl Stage<'_> {
     /// Applies the operation's action if its conditions hold. `token` is that of the key's claim.
     fn apply_action(self, token: Option<Version>) -> Result<Outcome, Fault> {
         let Self { engine, context, op, staged } = self;
-        let unconditional = |record: &_| NewRecord { when: Vec::new(), ..NewRecord::clone(record) };
         let (step, when) = match &op.action {
-            Action::Swap { record, .. } => (Step::Set(unconditional(record)), &record.when),
+            Action::Swap { record, .. } => {
+                (Step::Set(NewRecord { when: Vec::new(), ..NewRecord::clone(record) }), &record.when)
+            }
             &Action::Increment { by, initial, ref record, .. } => {
-                (Step::Increment { by, initial, record: unconditional(record) }, &record.when)
+                let bounds = record.when.iter().filter(|condition| matches!(condition, Condition::SumWithin { .. }));
+                let bounded = NewRecord { when: bounds.cloned().collect(), ..record.clone() };
+                (Step::Increment { by, initial, record: bounded }, &record.when)
             }
             Action::Touch { ttl, when, .. } => (Step::Touch(*ttl), when),
             Action::Edit { edit, .. } => {

@@ -5,7 +5,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ringhold_model::{
     OpId, Version,
     value::Kind,
-    wire::{Action, Fault, PointRequest},
+    wire::{Action, Fault, NewRecord, PointRequest},
 };
 
 use super::{
@@ -64,7 +64,7 @@ impl Engine {
                 Interrupted::Touch(id) => vec![self.staged_write(&foreign, id, Outcome::Touched { version, ttl_ms })],
                 Interrupted::Increment(id, value) => {
                     let block = item.map(|item| item.block.with_value(&value));
-                    let sum = incremented(block.as_ref(), 0, 0, Kind::String).ok();
+                    let sum = incremented(block.as_ref(), 0, 0, &NewRecord::new(&[], Kind::String)).ok();
                     let counted = sum.map(|sum| Outcome::Counted { value: sum.value, version, ttl_ms, copies: 0 });
                     counted.map(|outcome| self.staged_write(&foreign, id, outcome)).into_iter().collect()
                 }

@@ -76,7 +76,7 @@ impl Stage<'_> {
             return Ok(Outcome::Conflict(Conflict::OtherKind { version: block.version() }));
         }
         let current = current.map(|block| self.engine.opened(self.context.info.key(), &block)).transpose()?;
-        let Sum { value, stored } = match incremented(current.as_ref(), by, initial, record.data_type) {
+        let Sum { value, stored } = match incremented(current.as_ref(), by, initial, record) {
             Ok(sum) => sum,
             Err(conflict) => return Ok(Outcome::Conflict(conflict)),
         };

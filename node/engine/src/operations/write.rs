@@ -206,7 +206,7 @@ impl Engine {
             return Ok(Decision::Unchanged(OpResult::Conflict(conflict)));
         }
         let former = current.map(|slot| self.opened(context.info.key(), slot.block())).transpose()?;
-        let Sum { value: sum, stored } = match incremented(former.as_ref(), by, initial, record.data_type) {
+        let Sum { value: sum, stored } = match incremented(former.as_ref(), by, initial, record) {
             Ok(sum) => sum,
             Err(conflict) => return Ok(Decision::Unchanged(OpResult::Conflict(conflict))),
         };

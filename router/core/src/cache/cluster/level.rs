@@ -15,6 +15,19 @@ impl Cache {
         is_refused.then(|| Failure::not_applied(Reason::Refused(Fault::Unsupported(reason.into()))))
     }
 
+    /// Checks that the nodes know the bounds of increments.
+    ///
+    /// # Errors
+    /// Some nodes have not been upgraded, or the cluster is not [open](Self::await_open).
+    pub async fn check_bounded_sums(&self, deadline: Deadline) -> Result<(), Failure> {
+        self.await_open(deadline).await?;
+        let reason = "an increment can have `min` or `max` only when all nodes have been upgraded";
+        match self.dispatcher.view.load().state.level >= FeatureLevel::BOUNDED_SUMS {
+            true => Ok(()),
+            false => Err(Failure::not_applied(Reason::Refused(Fault::Unsupported(reason.into())))),
+        }
+    }
+
     /// Waits until the router has a view of a cluster that is open to clients, and whose feature level is thus settled.
     ///
     /// A new cluster passes through a lower level while its nodes start. The leader then raises the level as far as the

@@ -62,6 +62,7 @@ fn error() -> ObjectBuilder {
                         "precondition_failed",
                         "not_an_integer",
                         "integer_overflow",
+                        "out_of_bounds",
                         "wrong_type",
                         "not_a_number",
                         "index_out_of_range",

@@ -96,7 +96,7 @@ const ERRORS: [Shared; 29] = [
     (
         4092,
         "NotCountable",
-        "The value is not a 64-bit integer, or the sum would overflow. Nothing was changed.",
+        "The value is not a 64-bit integer, or the sum would overflow or be out of bounds. Nothing was changed.",
         || unmet(Unmet::Integer),
     ),
     (

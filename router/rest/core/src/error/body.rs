@@ -107,6 +107,7 @@ impl Unmet {
             (Self::Header, true) => "The existing item does not meet If-Match or If-None-Match; nothing was changed",
             (Self::Header, false) => "There is no item, so If-Match is not met; nothing was changed",
             (Self::Integer, _) => "The value is not an integer between -2^63 and 2^63 - 1; nothing was changed",
+            (Self::Bounds, _) => "The sum would be below min or above max; nothing was changed",
             (Self::Sum, _) => "The sum would not be between -2^63 and 2^63 - 1; nothing was changed",
         }
     }

@@ -47,6 +47,8 @@ pub enum Unmet {
     Integer,
     /// The result of an increment must fit an `i64`.
     Sum,
+    /// The result of an increment must be within its `min` and `max`.
+    Bounds,
 }
 
 /// The reason why a request for the members of a structure failed.
@@ -193,6 +195,7 @@ impl ApiError {
             Conflict::Unmet { version, .. } => (Unmet::Body, version),
             Conflict::NotInteger { version } | Conflict::OtherKind { version } => (Unmet::Integer, Some(version)),
             Conflict::Overflow { version } => (Unmet::Sum, version),
+            Conflict::OutOfBounds { version } => (Unmet::Bounds, version),
         };
         Self::Unmet { what, version }
     }
@@ -296,6 +299,7 @@ impl ApiError {
                 Unmet::Header => "precondition_failed",
                 Unmet::Integer => "not_an_integer",
                 Unmet::Sum => "integer_overflow",
+                Unmet::Bounds => "out_of_bounds",
             },
             Self::Structure { what, .. } => match what {
                 StructureError::WrongType => "wrong_type",

@@ -53,6 +53,8 @@ const SYNONYMS: &[&[&str]] = &[
     &["tags", "tag"],
     &["by", "amount", "delta", "increment", "step", "value"],
     &["initial", "start", "default"],
+    &["min", "minimum", "minvalue", "lowerbound", "floor"],
+    &["max", "maximum", "maxvalue", "upperbound", "ceiling"],
     &["pattern", "match", "prefix", "glob", "filter", "search"],
     &["keypatterns", "pattern", "patterns", "prefix", "prefixes", "keys"],
     &["namespaces", "tenant", "tenants"],

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     context::{item_request::ItemRequest, state::ApiState},
-    error::ApiError,
+    error::{ApiError, CallKind},
     respond::ItemResponse,
 };
 
@@ -32,6 +32,9 @@ pub(crate) async fn incr(api: &ApiState, caller: &Caller, request: ItemRequest<'
     let body = api.checked_json_body(&request.parsed.body, request.body).await?;
     let incr =
         request.parse_body(api, &body, &request::INCR, |limits, names| request::incr_with(&body, limits, names))?;
+    if incr.bounds.is_some() {
+        api.to_api_error(Box::pin(api.cache.check_bounded_sums(deadline)).await, CallKind::Write)?;
+    }
     let action = Action::Increment { n: 0, by: incr.by, initial: incr.initial, record: incr.record() };
     let respond = |outcome: Outcome<'_>, _| {
         let Outcome::Counted { value, version, ttl_ms, copies } = outcome else { return None };

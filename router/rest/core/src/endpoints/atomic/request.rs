@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use ringhold_model::{
     config::{Backend, Strategy},
     value::Kind,
-    wire::{NewRecord, Ttl},
+    wire::{Condition, NewRecord, Ttl},
 };
 
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-const INCR_NAMES: [&str; 6] = ["by", "initial", "ttl", "backend", "strategy", "metadata"];
+const INCR_NAMES: [&str; 8] = ["by", "initial", "min", "max", "ttl", "backend", "strategy", "metadata"];
 const TOUCH_NAMES: [&str; 2] = ["ttl", "backend"];
 /// The parameter and field names that `incr` accepts.
 pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES).of(Purpose::Incr).with_key_in_path(true);
@@ -38,6 +38,8 @@ pub struct IncrRequest<'a> {
     pub by: i64,
     /// The value to start from if the item does not exist.
     pub initial: i64,
+    /// The condition on the sum, if the request has `min` or `max`.
+    pub bounds: Option<Condition>,
     /// The TTL, used only if the item is created.
     pub ttl: Ttl,
     /// The backend, or `None` for the default one.
@@ -60,13 +62,14 @@ pub struct TouchRequest {
 }
 
 impl IncrRequest<'_> {
-    /// Returns the record to create if the item does not exist.
+    /// Returns the record to create if the item does not exist, with the bounds as its condition.
     pub fn record(&self) -> NewRecord<'_> {
         NewRecord {
             metadata: self.metadata.as_deref(),
             tags: self.tags.iter().map(AsRef::as_ref).collect(),
             strategy: self.strategy,
             ttl: self.ttl,
+            when: self.bounds.iter().cloned().collect(),
             ..NewRecord::new(&[], Kind::Number)
         }
     }
@@ -84,7 +87,7 @@ pub(super) fn incr_with<'a>(bytes: &'a [u8], limits: &Limits, names: &Names<'_>)
 
 /// Parses the raw fields of an increment, and appends any validation errors to `faults`.
 pub(crate) fn incr_fields<'a>(
-    [by, initial, ttl, backend, strategy, metadata]: [Option<&'a str>; 6],
+    [by, initial, min, max, ttl, backend, strategy, metadata]: [Option<&'a str>; 8],
     location: &Location<'_>,
     limits: &Limits,
     faults: &mut Vec<FieldFault>,
@@ -93,10 +96,32 @@ pub(crate) fn incr_fields<'a>(
         metadata.map(|raw| tags::metadata(json::Value::of(raw), location, faults)).unwrap_or_default();
     let by = collect_error(integer(by, location, "by", 1), faults);
     let initial = collect_error(integer(initial, location, "initial", 0), faults);
+    let bounds = bounds([min, max], location, faults);
     let ttl = collect_error(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits)), faults);
     let backend = collect_error(optional_enum(backend, &["backend"], location, scalar::backend), faults);
     let strategy = collect_error(optional_enum(strategy, &["strategy"], location, scalar::strategy), faults);
-    Some(IncrRequest { by: by?, initial: initial?, ttl: ttl?, backend: backend?, strategy: strategy?, metadata, tags })
+    Some(IncrRequest {
+        by: by?,
+        initial: initial?,
+        bounds,
+        ttl: ttl?,
+        backend: backend?,
+        strategy: strategy?,
+        metadata,
+        tags,
+    })
+}
+
+/// Parses `min` and `max`, and appends any validation errors to `faults`. Returns `None` unless they restrict the sum.
+fn bounds([min, max]: [Option<&str>; 2], location: &Location<'_>, faults: &mut Vec<FieldFault>) -> Option<Condition> {
+    let lowest = collect_error(integer(min, location, "min", i64::MIN), faults);
+    let highest = collect_error(integer(max, location, "max", i64::MAX), faults);
+    let (lowest, highest) = lowest.zip(highest).filter(|bounds| *bounds != (i64::MIN, i64::MAX))?;
+    if lowest > highest {
+        let message = format!("Input should be greater than or equal to min, which is {lowest}");
+        faults.push(location.fault("greater_than_equal", &["max"], message).with_raw(max?));
+    }
+    Some(Condition::SumWithin { min: lowest, max: highest })
 }
 
 /// Parses the body of a `touch` request.
@@ -171,6 +196,24 @@ mod tests {
             ("[]", "int_type"),
         ] {
             assert_eq!(kinds(counted(&format!("{{\"by\":{text}}}"))), [kind], "{text}");
+        }
+    }
+
+    #[test]
+    fn bounds_are_optional_and_in_order() {
+        let within = |min, max| Some(Condition::SumWithin { min, max });
+        for (body, bounds) in [
+            (r#"{"min":null,"max":null}"#, None),
+            (r#"{"min":0}"#, within(0, i64::MAX)),
+            (r#"{"max":-1}"#, within(i64::MIN, -1)),
+            (r#"{"min":3,"max":3}"#, within(3, 3)),
+        ] {
+            assert_eq!(counted(body).unwrap().bounds, bounds, "{body}");
+        }
+        assert_eq!(kinds(counted(r#"{"min":4,"max":3}"#)), ["greater_than_equal"]);
+        assert_eq!(kinds(counted(r#"{"min":"0","max":0.5}"#)), ["int_type", "int_from_float"]);
+        for name in ["minimum", "min_value", "Max", "upper_bound"] {
+            assert_eq!(kinds(counted(&format!("{{\"{name}\":0}}"))), ["extra_forbidden"], "{name}");
         }
     }
 

@@ -33,13 +33,18 @@ fn incr_request() -> AnySchema {
         .into()
 }
 
-pub(in crate::endpoints) fn incr_fields() -> [Field; 6] {
+pub(in crate::endpoints) fn incr_fields() -> [Field; 8] {
     [
         optional("by", item::integer_or_null("The amount to add; may be negative.").default(Some(json!(1)))),
         optional(
             "initial",
             item::integer_or_null("The starting value if the item does not exist.").default(Some(json!(0))),
         ),
+        optional(
+            "min",
+            item::integer_or_null("The lowest allowed sum. Below it, nothing changes and the status is 409."),
+        ),
+        optional("max", item::integer_or_null("The highest allowed sum, which is at least `min`.")),
         optional("ttl", named("Ttl")),
         optional("backend", item::backend_choice()),
         optional("strategy", item::strategy_choice()),

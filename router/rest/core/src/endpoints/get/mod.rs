@@ -96,7 +96,7 @@ pub(super) fn unmet(
 ) -> Result<ItemResponse, ApiError> {
     match when[usize::from(at)] {
         Condition::Absent | Condition::NoneOf(_) => Ok(ItemResponse::not_modified(tag)),
-        Condition::Present | Condition::OneOf(_) => {
+        Condition::Present | Condition::OneOf(_) | Condition::SumWithin { .. } => {
             Err(ApiError::from_conflict(Conflict::Unmet { at, version: Some(version) }, when.len()))
         }
     }

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use ringhold_model::{
     Version,
     config::Backend,
-    wire::{Condition, NewRecord, Step},
+    wire::{Condition, Step},
 };
 use ringhold_router_core::cache::Scope;
 
@@ -29,8 +29,8 @@ use crate::{
 
 /// The fields of `get` and `delete`.
 const KEYED_FIELDS: [&str; 5] = ["op", "key", "if_absent", "if_version", "backend"];
-const INCR_FIELDS: [&str; 10] =
-    ["op", "key", "if_absent", "if_version", "by", "initial", "ttl", "backend", "strategy", "metadata"];
+const INCR_FIELDS: [&str; 12] =
+    ["op", "key", "if_absent", "if_version", "by", "initial", "min", "max", "ttl", "backend", "strategy", "metadata"];
 /// The fields of `set`: those of the endpoint, `op` and `keep_ttl`.
 const SET_FIELDS: [&str; set::FIELDS + 2] = {
     let mut all = ["op"; set::FIELDS + 2];
@@ -95,7 +95,8 @@ impl Operation<'_> {
             Self::Set(set) => Step::Set(set.record()),
             Self::Delete(target) => Step::Delete(target.when.clone()),
             Self::Incr(target, incr) => {
-                let record = NewRecord { when: target.when.clone(), ..incr.record() };
+                let mut record = incr.record();
+                record.when.splice(0..0, target.when.iter().cloned());
                 Step::Increment { by: incr.by, initial: incr.initial, record }
             }
         }

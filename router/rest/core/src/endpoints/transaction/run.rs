@@ -29,6 +29,9 @@ pub(super) async fn run(
 ) -> Result<Vec<OwnedOutcome>, ApiError> {
     let is_write = operations.iter().any(Operation::is_write);
     let error = |failure: Failure| error_of(api, &failure, if is_write { CallKind::Write } else { CallKind::Read });
+    if operations.iter().any(|operation| matches!(operation, Operation::Incr(_, incr) if incr.bounds.is_some())) {
+        api.cache.check_bounded_sums(terms.deadline).await.map_err(error)?;
+    }
     // Holds require an existing namespace, but only a `set` or `incr` may create one.
     let stores = operations.iter().any(|operation| matches!(operation, Operation::Set(_) | Operation::Incr(..)));
     if operations.is_empty()
