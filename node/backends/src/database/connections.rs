@@ -15,21 +15,15 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use sqlx::{
-    Connection,
-    any::{AnyConnectOptions, AnyRow},
-};
-use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit},
-    time::timeout,
-};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::{
     dialect::Dialect,
     reaper::Reaper,
-    refusal::{failed, is_conflict, is_corruption, is_lock_timeout, is_missing_table},
+    record::Record,
+    refusal::{failed, is_conflict, is_corruption, is_lock_timeout, is_missing_table, is_rejection},
     schema,
-    session::{CONNECT_TIMEOUT, Connector, Selector, Session},
+    session::{Address, Connector, Selector, Session},
     statement::Statement,
 };
 use crate::{clock::Clock, error::Error};
@@ -83,8 +77,8 @@ struct Slot<'a> {
 }
 
 impl Connections {
-    pub(super) fn new(dialect: Dialect, options: AnyConnectOptions) -> Self {
-        let connector = Arc::new(Connector::new(dialect, options));
+    pub(super) fn new(dialect: Dialect, address: Address) -> Self {
+        let connector = Arc::new(Connector::new(dialect, address));
         Self {
             dialect,
             clock: Clock::default(),
@@ -159,17 +153,17 @@ impl Connections {
         let all = self.free.acquire_many(CONNECTIONS_MAX as u32).await.ok();
         let idle = std::mem::take(&mut *self.idle.lock());
         for (session, _) in idle {
-            drop(session.connection.close().await);
+            session.close().await;
         }
         all
     }
 
     /// Runs a statement and returns its rows.
-    pub(super) async fn run<'a>(
+    pub(super) async fn run(
         &self,
         access: Access,
-        statement: impl Fn() -> Statement<'a> + Send,
-    ) -> Result<Vec<AnyRow>, Error> {
+        statement: impl Fn() -> Statement + Send,
+    ) -> Result<Vec<Record>, Error> {
         let _turn = match access {
             Access::Write => Some(self.writers.acquire().await.map_err(|_| closed())?),
             Access::Read | Access::Optional => None,
@@ -202,8 +196,8 @@ impl Connections {
                 retries += 1;
                 continue;
             }
-            let (is_locked, is_rejected) = (is_lock_timeout(&error), error.as_database_error().is_some());
-            let error = failed(error, self.dialect);
+            let (is_locked, is_rejected) = (is_lock_timeout(&error), is_rejection(&error));
+            let error = failed(error);
             let is_usable = match error {
                 Error::Unfit(_) => true,
                 Error::Refused(_) => {
@@ -231,9 +225,7 @@ impl Connections {
                 self.bytes_max.store(session.bytes_max, Relaxed);
                 break session;
             };
-            if since.elapsed() < PING_AFTER
-                || matches!(timeout(CONNECT_TIMEOUT, session.connection.ping()).await, Ok(Ok(())))
-            {
+            if since.elapsed() < PING_AFTER || session.responds().await {
                 break session;
             }
             self.close_idle();

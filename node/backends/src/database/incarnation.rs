@@ -1,8 +1,6 @@
 //! Recognises that a database server has restarted or was replaced, or that its table was restored.
 
-use sqlx::{Row, any::AnyRow};
-
-use super::dialect::Dialect;
+use super::{dialect::Dialect, record::Record};
 
 /// One run of a server with one table.
 #[derive(Debug)]
@@ -31,11 +29,11 @@ impl Incarnation {
         }
     }
 
-    pub(super) fn parse(rows: &[AnyRow]) -> Option<Self> {
-        let name = rows.first()?.try_get(0).ok()?;
+    pub(super) fn parse(rows: &[Record]) -> Option<Self> {
+        let name = rows.first()?.get::<&str>(0).ok()?.to_owned();
         let [first, status] = rows else { return Some(Self { name, started: 0, uptime: 0 }) };
-        let uptime: i64 = status.try_get::<String, _>(1).ok()?.parse().ok()?;
-        Some(Self { name, started: first.try_get::<i64, _>(1).ok()? - uptime, uptime })
+        let uptime: i64 = status.get::<&str>(1).ok()?.parse().ok()?;
+        Some(Self { name, started: first.get::<i64>(1).ok()? - uptime, uptime })
     }
 
     pub(super) fn continues(&self, earlier: &Self) -> bool {

@@ -5,8 +5,8 @@
 //! replaces a newer one. Rows expire by the server's clock, or by the node's in SQLite. Scans delete the expired rows
 //! that they find.
 //!
-//! Reading order: this file → `dialect` → `url` → `statement` → `refusal` → `session` → `schema` → `reaper` →
-//! `connections` → `writes` → `incarnation` → `sqlite`.
+//! Reading order: this file → `dialect` → `url` → `statement` → `record` → `sqlite_thread` → `refusal` → `session` →
+//! `schema` → `reaper` → `connections` → `writes` → `incarnation` → `sqlite`.
 
 use std::{
     collections::HashSet,
@@ -20,11 +20,7 @@ use std::{
 
 use bytes::Bytes;
 use ringhold_model::wire::DiskRoom;
-use sqlx::{
-    ConnectOptions, Row as _,
-    any::{AnyConnectOptions, AnyRow},
-    sqlite::SqliteConnectOptions,
-};
+use sqlx::ConnectOptions as _;
 use tokio::sync::Mutex;
 
 mod connections;
@@ -33,10 +29,12 @@ mod host;
 mod incarnation;
 mod pem_copies;
 mod reaper;
+mod record;
 mod refusal;
 mod schema;
 mod session;
 mod sqlite;
+mod sqlite_thread;
 mod statement;
 mod url;
 mod writes;
@@ -47,6 +45,8 @@ use self::{
     connections::{Access, Connections},
     dialect::Dialect,
     incarnation::Incarnation,
+    record::{Column, Record},
+    session::Address,
     statement::{Id, Statement, id},
     writes::{ROWS_MAX, Writes},
 };
@@ -86,18 +86,17 @@ impl Database {
     /// # Errors
     /// The folder cannot be created, or the URL is invalid.
     pub fn new(settings: &DatabaseSettings) -> io::Result<Self> {
-        let (dialect, options, file) = match settings {
+        let (dialect, address, file) = match settings {
             DatabaseSettings::Sqlite(file) => {
-                let options = sqlite(file)?;
-                let read = SqliteConnectOptions::from_url(&options.database_url).map_err(io::Error::other)?;
-                (Dialect::Sqlite, options, Some(read.get_filename().to_owned()))
+                let file = sqlite_file(file)?;
+                (Dialect::Sqlite, Address::File(file.clone()), Some(file))
             }
             DatabaseSettings::Server(url) => {
                 let url = ServerUrl::parse(url).map_err(|expected| invalid("DATABASE_URL", &expected))?;
-                (url.dialect, url.options, None)
+                (url.dialect, Address::Server(url.options.disable_statement_logging()), None)
             }
         };
-        let connections = Arc::new(Connections::new(dialect, options.disable_statement_logging()));
+        let connections = Arc::new(Connections::new(dialect, address));
         let (incarnation, restarts, damaged) = Default::default();
         let sqlite = file.map(|file| Sqlite::new(file, connections.clone()));
         Ok(Self {
@@ -322,17 +321,13 @@ impl Driver for Database {
     }
 }
 
-/// Returns the connection options for an SQLite file, which is created if it is missing.
-fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
+/// Creates the folder of an SQLite file, and returns the file's absolute path.
+fn sqlite_file(file: &Path) -> io::Result<PathBuf> {
     let file = std::path::absolute(file)?;
     if let Some(folder) = file.parent() {
         make_folder(folder)?;
     }
-    let file = migrations::misplaced_sqlite_file(&file).unwrap_or(file);
-    // sqlx percent-decodes the path, so `%` must be escaped.
-    let escaped = file.to_str().map(|path| PathBuf::from(path.replace('%', "%25")));
-    let options = SqliteConnectOptions::new().filename(escaped.unwrap_or(file)).create_if_missing(true);
-    AnyConnectOptions::from_url(&options.to_url_lossy()).map_err(io::Error::other)
+    Ok(migrations::misplaced_sqlite_file(&file).unwrap_or(file))
 }
 
 /// Parses the cursor of a scan: the id of the last row, in hexadecimal digits.
@@ -341,10 +336,10 @@ fn parse_cursor(cursor: &str) -> Option<Id> {
     [half(0)?, half(32)?].concat().try_into().ok()
 }
 
-fn id_in(row: &AnyRow) -> Result<Id, Error> {
+fn id_in(row: &Record) -> Result<Id, Error> {
     column::<&[u8]>(row, 0)?.try_into().map_err(|_| Error::Refused("its table is not as it was made".into()))
 }
 
-fn column<'r, T: sqlx::Decode<'r, sqlx::Any> + sqlx::Type<sqlx::Any>>(row: &'r AnyRow, at: usize) -> Result<T, Error> {
-    row.try_get(at).map_err(|error| Error::Refused(error.to_string()))
+fn column<'r, T: Column<'r>>(row: &'r Record, at: usize) -> Result<T, Error> {
+    row.get(at).map_err(|error| Error::Refused(error.to_string()))
 }

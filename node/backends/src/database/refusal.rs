@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind;
 
+use rusqlite::ErrorCode;
 use sqlx::{error::DatabaseError, mysql::MySqlDatabaseError};
 
 use super::dialect::Dialect;
@@ -13,23 +14,23 @@ const GLOBAL_SQLSTATES: [&str; 12] = ["0A", "25", "28", "3D", "3F", "40", "42", 
 /// The MySQL and MariaDB error numbers that affect every statement but have no specific SQLSTATE: disk full (1021,
 /// 1114), disk error (1030) and read-only (1290, 1836).
 const GLOBAL_MYSQL_ERRORS: [u16; 5] = [1021, 1030, 1114, 1290, 1836];
-/// The SQLite errors that are caused by a row: SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. All others concern
-/// the whole file.
-const SQLITE_ROW_ERRORS: [u32; 3] = [18, 19, 20];
-/// The SQLite errors of a damaged file: SQLITE_CORRUPT and SQLITE_NOTADB.
-const SQLITE_CORRUPTION: [u32; 2] = [11, 26];
+/// The SQLite errors that are caused by a row. All others concern the whole file.
+const SQLITE_ROW_ERRORS: [ErrorCode; 3] = [ErrorCode::TooBig, ErrorCode::ConstraintViolation, ErrorCode::TypeMismatch];
+/// The SQLite errors of a damaged file.
+const SQLITE_CORRUPTION: [ErrorCode; 2] = [ErrorCode::DatabaseCorrupt, ErrorCode::NotADatabase];
 
-pub(super) fn failed(error: sqlx::Error, dialect: Dialect) -> Error {
+pub(super) fn failed(error: sqlx::Error) -> Error {
     match &error {
         _ if is_lock_timeout(&error) => Error::Down(text(error)),
         // The server's own statement timeout has ended the statement. A smaller batch may succeed.
         _ if has_code(&error, &["57014", "70100"], &[3024]) => Error::Silent(text(error)),
         sqlx::Error::Database(refusal) if is_end_of_connection(refusal.code().as_deref()) => Error::Silent(text(error)),
-        sqlx::Error::Database(refusal) if is_row_error(refusal.as_ref(), dialect) => Error::Unfit(text(error)),
-        sqlx::Error::Database(_)
-        | sqlx::Error::Encode(_)
-        | sqlx::Error::Decode(_)
-        | sqlx::Error::ColumnDecode { .. } => Error::Refused(text(error)),
+        sqlx::Error::Database(refusal) if is_row_error(refusal.as_ref()) => Error::Unfit(text(error)),
+        _ if has_sqlite_code(&error, &SQLITE_ROW_ERRORS) => Error::Unfit(text(error)),
+        _ if is_rejection(&error) => Error::Refused(text(error)),
+        sqlx::Error::Encode(_) | sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. } => {
+            Error::Refused(text(error))
+        }
         _ => Error::Silent(text(error)),
     }
 }
@@ -67,7 +68,7 @@ pub(super) fn text(error: sqlx::Error) -> String {
     match error {
         sqlx::Error::Database(refusal) => refusal.message().to_owned(),
         sqlx::Error::Io(error) => error.to_string(),
-        sqlx::Error::Configuration(error) => error.to_string(),
+        sqlx::Error::Configuration(error) | sqlx::Error::AnyDriverError(error) => error.to_string(),
         error => error.to_string(),
     }
 }
@@ -82,17 +83,28 @@ pub(super) fn is_lock_timeout(error: &sqlx::Error) -> bool {
     has_code(error, &["55P03"], &[1205])
 }
 
+/// Returns whether the database itself has refused the statement, so that the connection still works.
+pub(super) fn is_rejection(error: &sqlx::Error) -> bool {
+    error.as_database_error().is_some() || of_sqlite(error).is_some()
+}
+
 /// Returns whether an error of SQLite means that its file is damaged.
 pub(super) fn is_corruption(error: &sqlx::Error) -> bool {
-    let code = error.as_database_error().and_then(|refusal| refusal.code()?.parse::<u32>().ok());
-    code.is_some_and(|code| SQLITE_CORRUPTION.contains(&(code & 0xff)))
-        || matches!(error, sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. })
+    has_sqlite_code(error, &SQLITE_CORRUPTION) || matches!(error, sqlx::Error::Decode(_))
 }
 
 pub(super) fn is_missing_table(error: &sqlx::Error) -> bool {
     // SQLite has no error code for this.
     has_code(error, &["42P01", "42S02"], &[])
-        || error.as_database_error().is_some_and(|refusal| refusal.message().starts_with("no such table"))
+        || of_sqlite(error).is_some_and(|error| error.to_string().starts_with("no such table"))
+}
+
+fn of_sqlite(error: &sqlx::Error) -> Option<&rusqlite::Error> {
+    if let sqlx::Error::AnyDriverError(error) = error { error.downcast_ref() } else { None }
+}
+
+fn has_sqlite_code(error: &sqlx::Error, codes: &[ErrorCode]) -> bool {
+    of_sqlite(error).and_then(rusqlite::Error::sqlite_error_code).is_some_and(|code| codes.contains(&code))
 }
 
 /// Returns whether the user lacks a privilege for the statement, or the server does not implement it.
@@ -115,11 +127,8 @@ fn is_end_of_connection(code: Option<&str>) -> bool {
 
 /// Returns whether the error is caused by particular rows of the statement, so that other rows would be accepted. An
 /// unknown error counts as a row error, which makes the caller retry the rows separately.
-fn is_row_error(refusal: &dyn DatabaseError, dialect: Dialect) -> bool {
+fn is_row_error(refusal: &dyn DatabaseError) -> bool {
     let code = refusal.code().unwrap_or_default();
-    if dialect == Dialect::Sqlite {
-        return code.parse().is_ok_and(|code: u32| SQLITE_ROW_ERRORS.contains(&(code & 0xff)));
-    }
     let number = refusal.try_downcast_ref::<MySqlDatabaseError>().map_or(0, MySqlDatabaseError::number);
     !GLOBAL_SQLSTATES.iter().any(|class| code.starts_with(class)) && !GLOBAL_MYSQL_ERRORS.contains(&number)
 }

@@ -1,7 +1,5 @@
 //! Creates and migrates the tables in numbered steps. A lock serializes nodes that start at the same time.
 
-use sqlx::Row;
-
 use super::{
     dialect::Dialect,
     refusal::{is_denied, is_missing_table, text},
@@ -104,7 +102,7 @@ async fn migrate(session: &mut Session, dialect: Dialect) -> sqlx::Result<()> {
 /// Returns the number of migration steps that have been applied.
 async fn version(session: &mut Session, filter: &str) -> sqlx::Result<usize> {
     let row = session.one(&format!("SELECT COALESCE(MAX(version), 0) FROM ringhold_schema {filter}")).await?;
-    let version: i64 = row.try_get(0)?;
+    let version: i64 = row.get(0)?;
     Ok(usize::try_from(version).unwrap_or(0))
 }
 
@@ -114,5 +112,5 @@ async fn server_version(session: &mut Session, dialect: Dialect) -> sqlx::Result
         Dialect::Postgres => "SELECT current_setting('server_version')",
         Dialect::MySql => "SELECT CAST(VERSION() AS CHAR)",
     };
-    session.one(ask).await?.try_get(0)
+    session.one(ask).await?.get::<&str>(0).map(str::to_owned)
 }

@@ -6,6 +6,7 @@
 use std::{
     hash::{BuildHasher, RandomState},
     io,
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -14,16 +15,19 @@ use std::{
 };
 
 use sqlx::{
-    AnyConnection, AssertSqlSafe, Connection, Executor, Row,
+    AnyConnection, AssertSqlSafe, Connection as _, Executor,
     any::{AnyConnectOptions, AnyRow, install_default_drivers},
     raw_sql,
 };
 
-use super::{dialect::Dialect, host::Host, pem_copies::PemCopies, refusal::not_connected, statement::Statement};
+use super::{
+    dialect::Dialect, host::Host, pem_copies::PemCopies, record::Record, refusal::not_connected,
+    sqlite_thread::SqliteThread, statement::Statement,
+};
 use crate::{error::Error, time_limit};
 
 /// Timeout for opening or pinging a connection, and its upper bound for a call with an extended time limit.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(8);
 /// PostgreSQL's lock timeout. It is below the timeout of a call, so that the caller gets the server's reason.
 const LOCK_TIMEOUT: &str = "1750ms";
@@ -33,10 +37,16 @@ const MYSQL_SETUP: &str = "SET autocommit = 1, lock_wait_timeout = 1, innodb_loc
 /// SQLite's maximum size of a value, which is close to PostgreSQL's. Only MySQL has a configurable limit.
 const BYTES_MAX: u64 = 1_000_000_000;
 
+/// The location of a database.
+pub(super) enum Address {
+    Server(AnyConnectOptions),
+    File(PathBuf),
+}
+
 /// Opens the connections to one database.
 pub(super) struct Connector {
     pub(super) dialect: Dialect,
-    options: AnyConnectOptions,
+    address: Address,
     host: Option<Host>,
     /// Whether each statement runs in an explicit transaction. This is needed behind a connection pooler such as
     /// PgBouncer, which keeps a client on the same server process only within a transaction.
@@ -45,9 +55,14 @@ pub(super) struct Connector {
     is_pooled: AtomicBool,
 }
 
+enum Connection {
+    Server(AnyConnection),
+    Sqlite(SqliteThread),
+}
+
 /// An open connection.
 pub(super) struct Session {
-    pub(super) connection: AnyConnection,
+    connection: Connection,
     pub(super) opened_at: Instant,
     /// The server's size limit for a statement with its parameters, in bytes.
     pub(super) bytes_max: u64,
@@ -68,7 +83,10 @@ pub(super) enum Selector {
 }
 
 impl Connector {
-    pub(super) fn new(dialect: Dialect, options: AnyConnectOptions) -> Self {
+    pub(super) fn new(dialect: Dialect, address: Address) -> Self {
+        let Address::Server(options) = &address else {
+            return Self { dialect, address, host: None, in_transactions: false, is_pooled: false.into() };
+        };
         install_default_drivers();
         // The statement cache must be disabled behind PgBouncer in transaction mode.
         let in_transactions = dialect == Dialect::Postgres
@@ -76,7 +94,7 @@ impl Connector {
                 .database_url
                 .query_pairs()
                 .any(|(name, value)| name == "statement-cache-capacity" && value == "0");
-        Self { dialect, host: Host::of(dialect, &options), options, in_transactions, is_pooled: in_transactions.into() }
+        Self { dialect, host: Host::of(dialect, options), address, in_transactions, is_pooled: in_transactions.into() }
     }
 
     /// Opens a connection and sets it up for statements on Ringhold's tables.
@@ -98,13 +116,20 @@ impl Connector {
         })
     }
 
-    async fn connect(&self) -> sqlx::Result<AnyConnection> {
+    async fn connect(&self) -> sqlx::Result<Connection> {
+        match &self.address {
+            Address::Server(options) => self.connect_to_server(options).await.map(Connection::Server),
+            Address::File(path) => in_time(SqliteThread::open(path.clone(), true)).await.map(Connection::Sqlite),
+        }
+    }
+
+    async fn connect_to_server(&self, options: &AnyConnectOptions) -> sqlx::Result<AnyConnection> {
         if self.dialect != Dialect::Postgres || self.is_pooled.load(Relaxed) {
-            return self.connect_with(&self.options).await;
+            return self.connect_with(options).await;
         }
         // The URL's own options come last, so that they take precedence.
-        let mut limited = self.options.clone();
-        let given = self.options.database_url.query().unwrap_or_default();
+        let mut limited = options.clone();
+        let given = options.database_url.query().unwrap_or_default();
         limited.database_url.set_query(Some(&format!("options=-c+lock_timeout%3D{LOCK_TIMEOUT}&{given}")));
         // These SQLSTATE classes concern the credentials, the database, or a server that is full or starting.
         let is_unrelated = |code: &str| ["28", "3D", "53", "57"].iter().any(|class| code.starts_with(class));
@@ -112,7 +137,7 @@ impl Connector {
             Err(sqlx::Error::Database(error)) if !is_unrelated(&error.code().unwrap_or_default()) => {}
             connected => return connected,
         }
-        let connection = self.connect_with(&self.options).await?;
+        let connection = self.connect_with(options).await?;
         self.is_pooled.store(true, Relaxed);
         Ok(connection)
     }
@@ -146,7 +171,7 @@ impl Session {
              WHERE pid = pg_backend_pid() AND current_setting('lock_timeout') = '{LOCK_TIMEOUT}'"
         );
         let rows = if is_pooled { Vec::new() } else { self.all_if_allowed(&ask).await? };
-        let condition = match rows.first().and_then(|row| row.try_get::<String, _>(0).ok()) {
+        let condition = match rows.first().and_then(|row| row.get::<&str>(0).ok()) {
             Some(own) => format!("{identity} = '{own}'"),
             None => {
                 self.tag = format!("/* ringhold {:016x} */ ", RandomState::new().hash_one(0));
@@ -158,7 +183,7 @@ impl Session {
     }
 
     async fn set_up_mysql(&mut self) -> sqlx::Result<()> {
-        let bytes: i64 = self.one(MYSQL_SETUP).await?.try_get(0)?;
+        let bytes: i64 = self.one(MYSQL_SETUP).await?.get(0)?;
         self.bytes_max = u64::try_from(bytes).unwrap_or(0);
         let lock = format!("ringhold_{:016x}", RandomState::new().hash_one(0));
         // This is a statement of its own, so that a proxy recognises it and keeps the session on one connection.
@@ -168,7 +193,7 @@ impl Session {
     }
 
     /// Like [`Self::all`], but returns no rows if the server rejects the query.
-    async fn all_if_allowed(&mut self, sql: &str) -> sqlx::Result<Vec<AnyRow>> {
+    async fn all_if_allowed(&mut self, sql: &str) -> sqlx::Result<Vec<Record>> {
         match self.all(sql).await {
             Err(sqlx::Error::Database(_)) => Ok(Vec::new()),
             rows => rows,
@@ -176,24 +201,30 @@ impl Session {
     }
 
     /// Runs one or more statements without parameters in one round trip.
-    pub(super) async fn all(&mut self, sql: &str) -> sqlx::Result<Vec<AnyRow>> {
-        self.connection.fetch_all(raw_sql(AssertSqlSafe(format!("{}{sql}", self.tag)))).await
+    pub(super) async fn all(&mut self, sql: &str) -> sqlx::Result<Vec<Record>> {
+        match &mut self.connection {
+            Connection::Server(server) => {
+                server.fetch_all(raw_sql(AssertSqlSafe(format!("{}{sql}", self.tag)))).await.map(records)
+            }
+            Connection::Sqlite(sqlite) => sqlite.fetch(Statement::new(Dialect::Sqlite, sql)).await,
+        }
     }
 
     /// Like [`Self::all`], but returns only the last row.
-    pub(super) async fn one(&mut self, sql: &str) -> sqlx::Result<AnyRow> {
+    pub(super) async fn one(&mut self, sql: &str) -> sqlx::Result<Record> {
         self.all(sql).await?.pop().ok_or(sqlx::Error::RowNotFound)
     }
 
     /// Runs a statement. If the server rejects it, the session is left without an open transaction.
-    pub(super) async fn fetch(&mut self, statement: Statement<'_>) -> sqlx::Result<Vec<AnyRow>> {
+    pub(super) async fn fetch(&mut self, statement: Statement) -> sqlx::Result<Vec<Record>> {
         if self.in_transactions {
             self.all(&format!("BEGIN; SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'")).await?;
         }
         let has_transaction = self.in_transactions || statement.as_script().is_some_and(|sql| sql.starts_with("BEGIN"));
-        let rows = match statement.as_script() {
-            Some(sql) => self.all(sql).await,
-            None => statement.query(&self.tag).fetch_all(&mut self.connection).await,
+        let rows = match (&mut self.connection, statement.as_script()) {
+            (Connection::Sqlite(sqlite), _) => sqlite.fetch(statement).await,
+            (Connection::Server(_), Some(sql)) => self.all(sql).await,
+            (Connection::Server(server), None) => statement.query(&self.tag).fetch_all(server).await.map(records),
         };
         match rows {
             Ok(_) if self.in_transactions => self.all("COMMIT").await.and(rows),
@@ -201,6 +232,23 @@ impl Session {
             rows => rows,
         }
     }
+
+    /// Returns whether the connection still works.
+    pub(super) async fn responds(&mut self) -> bool {
+        let Connection::Server(server) = &mut self.connection else { return true };
+        matches!(tokio::time::timeout(CONNECT_TIMEOUT, server.ping()).await, Ok(Ok(())))
+    }
+
+    pub(super) async fn close(self) {
+        match self.connection {
+            Connection::Server(server) => drop(server.close().await),
+            Connection::Sqlite(sqlite) => sqlite.close().await,
+        }
+    }
+}
+
+fn records(rows: Vec<AnyRow>) -> Vec<Record> {
+    rows.into_iter().map(Record::Server).collect()
 }
 
 /// Applies the connect timeout to one step of opening a connection.

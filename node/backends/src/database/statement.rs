@@ -1,6 +1,7 @@
 //! Builds the SQL statements. Their text depends only on the number and shape of the rows; all data is passed as bound
 //! parameters.
 
+use bytes::Bytes;
 use sqlx::{Any, AssertSqlSafe, any::AnyArguments, query, query::Query};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -16,15 +17,17 @@ use crate::{
 pub(super) type Id = [u8; 32];
 
 #[derive(Debug)]
-pub(super) struct Statement<'a> {
+pub(super) struct Statement {
     dialect: Dialect,
-    text: String,
-    values: Vec<Value<'a>>,
+    pub(super) text: String,
+    pub(super) values: Vec<Value>,
+    /// The number of rows for which SQLite runs the text, each with its part of `values`. It is 0 if the text covers them all.
+    pub(super) runs: usize,
 }
 
 #[derive(Debug)]
-enum Value<'a> {
-    Bytes(&'a [u8]),
+pub(super) enum Value {
+    Bytes(Bytes),
     Id(Id),
     Text(String),
     Number(i64),
@@ -41,7 +44,7 @@ pub(super) fn id_of(namespace: &str, hash: u128) -> Id {
     id
 }
 
-impl<'a> Statement<'a> {
+impl Statement {
     /// Selects `id, body` of the given rows that have not expired.
     pub(super) fn get(dialect: Dialect, clock: &Clock, ids: &[Id]) -> Self {
         let mut get = Self::new(dialect, "SELECT id, body FROM ringhold_items WHERE id IN (");
@@ -58,25 +61,39 @@ impl<'a> Statement<'a> {
         get
     }
 
-    /// Upserts each row unless a newer one of the same cluster exists. With `RETURNING`, the statement yields the `id`
-    /// of each stored row.
-    pub(super) fn put(dialect: Dialect, clock: &Clock, rows: &[(Id, &'a Row)]) -> Self {
+    /// Upserts each row unless a newer one of the same cluster exists. Except in MySQL, the statement yields the `id` of each
+    /// stored row.
+    pub(super) fn put(dialect: Dialect, clock: &Clock, rows: &[(Id, &Row)]) -> Self {
         let mut put =
             Self::new(dialect, "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) VALUES ");
+        let names = |id: &Id, Row { key, stamp, .. }: &Row| {
+            let text = |text: &str| Value::Text(text.into());
+            [Value::Id(*id), text(&key.namespace), text(&key.key), Value::Text(stamp.to_text())]
+        };
+        // `expires_at` is the current time plus the TTL. Zero means that the row never expires.
+        let Some(now) = dialect.now_ms() else {
+            // SQLite has no round trips to save, so repeating one prepared statement is cheaper than parsing a long one.
+            put.text("(?, ?, ?, ?, ?, ?)").text(UPSERT).runs = rows.len();
+            for (id, row) in rows {
+                put.values.extend(names(id, row));
+                put.values.push(millis(row.ttl_ms.map_or(0, |ttl_ms| clock.expiry_ms(ttl_ms))));
+                put.values.push(Value::Bytes(row.body.clone()));
+            }
+            return put;
+        };
         put.separated(rows, ", ", |put, (id, row)| {
-            put.text("(").value(Value::Id(*id));
-            put.text(", ").value(Value::Text(row.key.namespace.as_ref().into()));
-            put.text(", ").value(Value::Text(row.key.key.as_ref().into()));
-            put.text(", ").value(Value::Text(row.stamp.to_text()));
-            // `expires_at` is the current time plus the TTL. Zero means that the row never expires.
-            match (row.ttl_ms, dialect.now_ms()) {
-                (Some(ttl_ms), Some(now)) => put.text(", ").text(now).text(" + ").millis(ttl_ms),
-                (Some(ttl_ms), None) => put.text(", ").millis(clock.expiry_ms(ttl_ms)),
-                (None, _) => put.text(", 0"),
+            put.text("(");
+            names(id, row).into_iter().for_each(|name| _ = put.value(name).text(", "));
+            match row.ttl_ms {
+                Some(ttl_ms) => put.text(now).text(" + ").value(millis(ttl_ms)),
+                None => put.text("0"),
             };
-            put.text(", ").value(Value::Bytes(&row.body)).text(")");
+            put.text(", ").value(Value::Bytes(row.body.clone())).text(")");
         });
-        put.text(if dialect.has_returning() { UPSERT } else { UPSERT_OF_MYSQL });
+        match dialect.has_returning() {
+            true => put.text(UPSERT).text(" RETURNING id"),
+            false => put.text(UPSERT_OF_MYSQL),
+        };
         put
     }
 
@@ -146,7 +163,7 @@ impl<'a> Statement<'a> {
 
     /// Returns an upper estimate of the statement's size on the wire, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        let value = |value: &Value<'_>| match value {
+        let value = |value: &Value| match value {
             Value::Bytes(bytes) => bytes.len(),
             Value::Text(text) => text.len(),
             Value::Id(id) => id.len(),
@@ -157,13 +174,13 @@ impl<'a> Statement<'a> {
     }
 
     /// Converts the statement into a query whose text starts with the comment `tag`.
-    pub(super) fn query(mut self, tag: &str) -> Query<'a, Any, AnyArguments> {
+    pub(super) fn query(mut self, tag: &str) -> Query<'static, Any, AnyArguments> {
         self.text.insert_str(0, tag);
         // Only single-row statements are cached, because the text of a larger one rarely repeats.
         let is_common = self.values.len() <= VALUES_OF_ONE_ROW_MAX;
         let query = query(AssertSqlSafe(self.text)).persistent(is_common);
         self.values.into_iter().fold(query, |query, value| match value {
-            Value::Bytes(bytes) => query.bind(bytes),
+            Value::Bytes(bytes) => query.bind(&*bytes),
             Value::Id(id) => query.bind(id.to_vec()),
             Value::Text(text) => query.bind(text),
             Value::Number(number) => query.bind(number),
@@ -171,7 +188,7 @@ impl<'a> Statement<'a> {
     }
 
     pub(super) fn new(dialect: Dialect, text: &str) -> Self {
-        Self { dialect, text: text.to_owned(), values: Vec::new() }
+        Self { dialect, text: text.to_owned(), values: Vec::new(), runs: 0 }
     }
 
     fn text(&mut self, text: &str) -> &mut Self {
@@ -179,21 +196,17 @@ impl<'a> Statement<'a> {
         self
     }
 
-    fn value(&mut self, value: Value<'a>) -> &mut Self {
+    fn value(&mut self, value: Value) -> &mut Self {
         self.values.push(value);
         self.text.push_str(&self.dialect.placeholder(self.values.len()));
         self
-    }
-
-    fn millis(&mut self, ms: u64) -> &mut Self {
-        self.value(Value::Number(i64::try_from(ms).unwrap_or(i64::MAX / 2)))
     }
 
     /// Appends the time up to which rows have expired.
     fn now(&mut self, clock: &Clock) -> &mut Self {
         match self.dialect.now_ms() {
             Some(now) => self.text(now),
-            None => self.text("CAST(").millis(clock.passed_ms()).text(" AS INTEGER)"),
+            None => self.text("CAST(").value(millis(clock.passed_ms())).text(" AS INTEGER)"),
         }
     }
 
@@ -229,6 +242,10 @@ impl<'a> Statement<'a> {
     }
 }
 
+fn millis(ms: u64) -> Value {
+    Value::Number(i64::try_from(ms).unwrap_or(i64::MAX / 2))
+}
+
 /// Estimated protocol overhead of one bound parameter, in bytes.
 const VALUE_BYTES: usize = 16;
 
@@ -238,8 +255,7 @@ const VALUES_OF_ONE_ROW_MAX: usize = 6;
 /// The upsert clause of SQLite and PostgreSQL. The first 16 digits of a stamp are the cluster's id.
 const UPSERT: &str = " ON CONFLICT (id) DO UPDATE SET stamp = excluded.stamp, \
     expires_at = excluded.expires_at, body = excluded.body \
-    WHERE substr(ringhold_items.stamp, 1, 16) <> substr(excluded.stamp, 1, 16) OR ringhold_items.stamp <= excluded.stamp \
-    RETURNING id";
+    WHERE substr(ringhold_items.stamp, 1, 16) <> substr(excluded.stamp, 1, 16) OR ringhold_items.stamp <= excluded.stamp";
 
 /// The upsert clause of MySQL. MySQL assigns columns in order and sees its own assignments, so `stamp`, which the
 /// conditions read, is set last.

@@ -205,7 +205,6 @@ pub(super) fn bytes_of(row: &Row) -> u64 {
 mod tests {
     use futures_util::future::join_all;
     use ringhold_model::{ClusterId, Epoch, Version};
-    use sqlx::{AnyConnection, Connection as _, Executor as _};
 
     use super::*;
     use crate::{
@@ -248,10 +247,9 @@ mod tests {
     async fn a_rejected_row_does_not_fail_the_other_callers_of_its_batch() {
         let folder = tempfile::tempdir().unwrap();
         let database = database(&folder).await;
-        let url = format!("sqlite://{}", folder.path().join("rows.db").display());
         let trigger = "CREATE TRIGGER refuses BEFORE INSERT ON ringhold_items WHEN NEW.item_key LIKE 'bad%' \
             BEGIN SELECT RAISE(ABORT, 'not this one'); END";
-        AnyConnection::connect(&url).await.unwrap().execute(trigger).await.unwrap();
+        rusqlite::Connection::open(folder.path().join("rows.db")).unwrap().execute_batch(trigger).unwrap();
         let rows: Vec<[Row; 1]> =
             ["good", "bad", "fine", "good"].iter().zip(1..).map(|(key, seq)| [row(key, seq)]).collect();
         let puts = join_all(rows.iter().map(|row| database.put(row))).await;
