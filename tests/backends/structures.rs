@@ -40,7 +40,7 @@ async fn expect(client: &mut Client, transcript: &str) {
 }
 
 async fn stale_read(api: &Api, key: &str) -> Value {
-    api.get(&format!("/api/cache/get/{key}?stale=true&lease=1")).await.ok()
+    api.get(&format!("/api/cache/get/{key}?stale=true&lease=60")).await.ok()
 }
 
 /// Writes every kind of item, and finds it whole after all nodes were killed.
@@ -89,6 +89,8 @@ async fn everything_outlives_all_nodes(mut cluster: Cluster, backend: &str) {
     let mut client = connect(&cluster).await;
     expect(&mut client, reads).await;
     assert!(client.call("TTL scores").await.parse::<u64>().unwrap() > 600);
+    // A lease ends if its range moves.
+    cluster.settled().await;
     let page = stale_read(&api, "page").await;
     assert!(page["cache_item"]["value"] == "old ".repeat(20) && page["token"].is_string(), "{page}");
     assert_eq!(stale_read(&api, "gone").await["found"], false);
