@@ -7,11 +7,12 @@ use std::{
 
 use super::{
     history::Violation,
+    intents::{self, Intents},
     mutation::Mutation,
     scenario::Scenario,
     state::{Model, State},
 };
-use crate::search::{End, Searched, search};
+use crate::search::{End, Searched, System, search};
 
 /// The result of exploring a scenario.
 #[derive(Clone, Debug)]
@@ -42,8 +43,19 @@ pub enum Verdict {
 
 /// Visits every state of the scenario until a guarantee is broken or `states_max` is passed.
 pub fn explore(scenario: &'static Scenario, mutation: Option<Mutation>, states_max: usize) -> Exploration {
+    let model = Model { scenario, mutation };
+    match scenario.has_intents {
+        true => explore_from(&Intents(model), &intents::State::initial(), states_max),
+        false => explore_from(&model, &State::initial(), states_max),
+    }
+}
+
+fn explore_from<S>(system: &S, initial: &S::State, states_max: usize) -> Exploration
+where
+    S: System<Violation = Violation, Step: fmt::Debug + fmt::Display>,
+{
     let mut taken = HashMap::new();
-    let Searched { states, end, .. } = search(&Model { scenario, mutation }, &State::initial(), states_max, |step| {
+    let Searched { states, end, .. } = search(system, initial, states_max, |step| {
         let name = || format!("{step:?}").chars().take_while(char::is_ascii_alphabetic).collect();
         taken.entry(mem::discriminant(&step)).or_insert_with(name);
     });

@@ -10,7 +10,7 @@ use super::{
 /// A broken guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Violation {
-    /// No failure was injected, but no serial order of whole transactions explains the replies and the final values.
+    /// No serial order of whole transactions explains the replies and the final values. Without intents, a failure excuses that.
     NotSerializable,
     /// No order of the operations on one key explains their replies and its final value. This includes a transaction
     /// that is only partly committed but is not reported as unknown.
@@ -29,6 +29,8 @@ pub enum Violation {
     IdleKeyBlocked,
     /// A value from before an acknowledged invalidation is left under one of its keys.
     OutlivedInvalidation,
+    /// After the loss of a range, the keys that are left do not all show the same outcome of a transaction.
+    NoCommonOutcome,
     /// A client or a handover is blocked, or a key stays held, and only an injected failure could resolve it.
     Stuck,
 }
@@ -45,6 +47,7 @@ impl fmt::Display for Violation {
             Self::DoomedCommit => "a commit is bound to be partial",
             Self::IdleKeyBlocked => "an idle key is blocked",
             Self::OutlivedInvalidation => "a value outlives an invalidation",
+            Self::NoCommonOutcome => "the remaining keys disagree",
             Self::Stuck => "blocked forever",
         })
     }
@@ -108,6 +111,10 @@ impl History {
         matches!(self.0[client].status, Status::NotStarted | Status::Retrying)
     }
 
+    pub(super) fn has_ended(&self, client: Client, response: Response) -> bool {
+        self.0[client].status == Status::Ended(response)
+    }
+
     pub(super) fn is_running(&self) -> bool {
         self.0.iter().any(|operation| matches!(operation.status, Status::Running | Status::Retrying))
     }
@@ -122,9 +129,7 @@ impl History {
     /// Checks that some order of the operations explains their replies and the keys' final values, `last`. No operation
     /// may still be running.
     pub(super) fn check(&self, scenario: &Scenario, last: Values, had_fault: bool) -> Result<(), Violation> {
-        let is_explained =
-            |only| Explanation { history: self, scenario, last, only }.exists(0, array::from_fn(initial_value));
-        if !(0..KEYS).all(|key| is_explained(Some(key))) {
+        if !(0..KEYS).all(|key| self.is_explained(scenario, last, Some(key))) {
             return Err(Violation::NotLinearizable);
         }
         if had_fault {
@@ -138,12 +143,25 @@ impl History {
         }
         // Check serializability only if no invalidation has run, because invalidations are not isolated from
         // transactions.
-        if self.may_begin(INVALIDATOR) && !is_explained(None) { Err(Violation::NotSerializable) } else { Ok(()) }
+        if self.may_begin(INVALIDATOR) && !self.is_serializable(scenario, last) {
+            Err(Violation::NotSerializable)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether one order of whole operations explains their replies and the keys' final values, `last`.
+    pub(super) fn is_serializable(&self, scenario: &Scenario, last: Values) -> bool {
+        self.is_explained(scenario, last, None)
+    }
+
+    fn is_explained(&self, scenario: &Scenario, last: Values, only: Option<Key>) -> bool {
+        Explanation { history: self, scenario, last, only }.exists(0, array::from_fn(initial_value))
     }
 }
 
 /// Returns whether a value is the initial value of some key, with any digits appended.
-fn is_from_the_start(value: Value) -> bool {
+pub(super) fn is_from_the_start(value: Value) -> bool {
     if value >= 10 { is_from_the_start(value / 10) } else { (0..KEYS).any(|key| value == initial_value(key)) }
 }
 

@@ -12,10 +12,12 @@
 //!   anyway, and its reply to the client, which makes the history easier to explain.
 //! - A single read or write that waits for a key is a step that is not enabled, which allows every order that a queue could produce.
 //!
-//! Reading order: `scenario` → `state` → `step` → `router` and `owner` → `history` → `explore`.
+//! Reading order: `scenario` → `state` → `step` → `router` and `owner` → `history` → `explore`. The scenarios with intents have their own
+//! state and steps in `intents`.
 
 mod explore;
 mod history;
+mod intents;
 mod mutation;
 mod owner;
 mod router;

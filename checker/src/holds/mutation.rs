@@ -57,6 +57,31 @@ mutations! {
     HandoverBeforeAcknowledgement: "handover of one range", "A planned handover does not wait for the effects of commits to be acknowledged.";
     ClosedRangeGrants: "handover of one range", "A range that is about to be handed over grants new holds.";
     ClosedRangeMakesWait: "handover of both ranges", "A closed range makes a router wait, instead of making it release its holds.";
+    PrepareWithoutHold: "intents, move, faults", "An intent is stored although its key's hold has ended.";
+    PrepareBeforeAnchor: "intents, faults", "An intent is sent before the anchor is held.";
+    PrepareAnsweredEarly: "intents, faults", "An intent is confirmed before it is replicated.";
+    DecideAnsweredEarly: "intents, faults", "A router learns of a decision before it is replicated.";
+    CommittedAnsweredEarly: "intents, faults", "An anchor answers \"committed\" before the decision is replicated.";
+    AbortedBesideDecision: "intents, faults", "An anchor answers \"aborted\" while the decision is being replicated.";
+    AbortedBesideHold: "intents, faults", "An anchor answers \"aborted\" without ending its hold.";
+    ReadsNotConfirmed: "intents, read key, fault", "The hold on a key that was only read is not confirmed.";
+    ConfirmBeforePrepare: "intents, read key, fault", "A key that was only read is confirmed before the intents are replicated.";
+    DecideOnIntent: "intents, faults", "An anchor decides on its intent, although the hold has ended.";
+    DecideNotRemembered: "intents, faults", "A repeated decision is refused although it was stored.";
+    ReleaseAfterDecide: "intents, faults", "A router that times out releases its keys although it has sent the decision.";
+    IntentsExpire: "intents, faults", "An intent that has outlived its hold is removed without asking the anchor.";
+    NobodyAsks: "intents, faults", "An intent that has outlived its hold waits for its router.";
+    WritesIgnoreIntents: "intents, move, faults", "A key with an intent but no hold is written or held.";
+    ReplicasIgnoreIntents: "intents, faults", "A replica answers a read of a key with an intent.";
+    ReadsDoNotWaitForRemoval: "intents, faults", "A primary answers a read before the removal of the key's intent is replicated.";
+    FormerPrimaryAnswers: "intents, faults", "An anchor's former primary answers.";
+    RemovalBeforeWrite: "intents, faults", "An intent is removed before its key is written.";
+    EditIgnoresBase: "intents, faults", "The edit of an intent is applied to any version of its key.";
+    DecisionsExpire: "intents, faults", "A decision is removed although an intent remains.";
+    ForgetBeforeRemoval: "intents, faults", "A decision is removed before the removal of its intents is replicated.";
+    InvalidationSparesIntents: "intents, invalidation, fault", "An invalidation leaves the value in an intent.";
+    ResetMeansAborted: "intents, reset, faults", "An anchor whose range has been reset answers \"aborted\".";
+    DecideIgnoresReset: "intents, reset, faults", "An anchor whose range has been reset refuses a repeated decision.";
 }
 
 impl Mutation {

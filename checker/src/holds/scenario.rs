@@ -1,12 +1,14 @@
 //! The scenarios: which clients run, and which faults may happen.
 
-use super::state::{ABSENT, Key, Value, Values, initial_value};
+use super::state::{ABSENT, KEYS, Key, Value, Values, initial_value};
 
 /// The clients and the faults of one exploration.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
     /// The name in tables.
     pub name: &'static str,
+    /// Whether the transactions commit with intents and a decision.
+    pub(super) has_intents: bool,
     pub(super) transactions: &'static [Program],
     /// The keys that the single reader reads, in this order.
     pub(super) reads: &'static [Key],
@@ -25,7 +27,7 @@ pub struct Scenario {
     pub(super) faults_max: u8,
 }
 
-/// A failure that the model can inject. After one, transactions need not be isolated.
+/// A failure that the model can inject. After one, transactions without intents need not be isolated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Failover,
@@ -34,6 +36,8 @@ pub(super) enum Fault {
     /// A router dies, or times out and reports "unknown".
     RouterDeath,
     ReplicaRead,
+    /// A range loses all its replicas. Only a scenario with intents and one transaction, which appends, may have this.
+    Reset,
 }
 
 /// The commands of a transaction.
@@ -49,6 +53,8 @@ pub(super) enum Program {
     Move { source: Key, destination: Key },
     /// Copies `source` to `destination`.
     Copy { source: Key, destination: Key },
+    /// Copies `source` to both other keys.
+    Spread { source: Key },
 }
 
 impl Program {
@@ -59,6 +65,7 @@ impl Program {
             Self::Move { source, destination } | Self::Copy { source, destination } => {
                 key == source || key == destination
             }
+            Self::Spread { .. } => true,
         }
     }
 
@@ -71,12 +78,18 @@ impl Program {
             Self::Move { source, destination } | Self::Copy { source, destination } if key == destination => {
                 Some(seen[source])
             }
+            Self::Spread { source } if key != source => Some(seen[source]),
             _ => None,
         }
     }
 
     pub(super) fn writes(self, key: Key) -> bool {
         self.write(key, &Values::default(), 0).is_some()
+    }
+
+    /// Returns the first written key, whose range stores the decision.
+    pub(super) fn anchor(self) -> Key {
+        (0..KEYS).find(|key| self.writes(*key)).expect("a transaction with intents writes")
     }
 
     pub(super) fn watches(self, key: Key) -> bool {
@@ -98,14 +111,18 @@ const B: Key = 1;
 const C: Key = 2;
 
 const BOTH: Program = Program::Append(&[A, B]);
+const ALL: Program = Program::Append(&[A, B, C]);
+const SPREAD: Program = Program::Spread { source: C };
 const MOVE: Program = Program::Move { source: A, destination: B };
 const COPY: Program = Program::Copy { source: B, destination: A };
 const WATCH: Program = Program::Watch { watched: A, target: B };
 const ANY_FAULT: &[Fault] = &[Fault::Failover, Fault::Expiry, Fault::RouterDeath, Fault::ReplicaRead];
+const RESET: &[Fault] = &[Fault::Reset, Fault::Expiry];
 
 const fn plain(name: &'static str, transactions: &'static [Program]) -> Scenario {
     Scenario {
         name,
+        has_intents: false,
         transactions,
         reads: &[],
         write: None,
@@ -122,11 +139,15 @@ const fn faulty(name: &'static str, transactions: &'static [Program], faults_max
     Scenario { faults: ANY_FAULT, faults_max, ..plain(name, transactions) }
 }
 
+const fn with_intents(name: &'static str, transactions: &'static [Program], faults_max: u8) -> Scenario {
+    Scenario { has_intents: true, ..faulty(name, transactions, faults_max) }
+}
+
 /// Every scenario. The tests explore all of them exhaustively.
 pub const SCENARIOS: &[Scenario] = &[
     Scenario { reads: &[A, B], write: Some(B), ..plain("two updates", &[BOTH, BOTH]) },
     Scenario { duplicates: 1, ..plain("two updates, duplicate", &[BOTH, BOTH]) },
-    Scenario { write: Some(B), ..plain("three keys", &[Program::Append(&[A, B, C]), Program::Append(&[B, C])]) },
+    Scenario { write: Some(B), ..plain("three keys", &[ALL, Program::Append(&[B, C])]) },
     Scenario { reads: &[A, B], duplicates: 1, ..plain("move and snapshot", &[MOVE, Program::Read(&[A, B])]) },
     Scenario { reads: &[B, A], write: Some(A), ..plain("watch", &[WATCH, Program::Watch { watched: B, target: A }]) },
     Scenario { write: Some(A), duplicates: 1, ..plain("watch, duplicate", &[WATCH, BOTH]) },
@@ -142,4 +163,12 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { write: Some(A), duplicates: 1, ..faulty("move, duplicate, faults", &[MOVE], 2) },
     Scenario { write: Some(A), ..faulty("watch and move, fault", &[WATCH, MOVE], 1) },
     Scenario { write: Some(B), handover: &[B], ..faulty("handover, faults", &[BOTH], 2) },
+    Scenario { reads: &[A, B], duplicates: 1, ..with_intents("intents, faults", &[BOTH], 2) },
+    Scenario { reads: &[B, A], write: Some(B), ..with_intents("intents, move, faults", &[MOVE], 2) },
+    with_intents("intents, two updates, fault", &[BOTH, BOTH], 1),
+    with_intents("intents, two anchors, fault", &[MOVE, Program::Append(&[B, C])], 1),
+    Scenario { reads: &[C, A], write: Some(C), ..with_intents("intents, read key, fault", &[SPREAD], 1) },
+    Scenario { invalidation: &[A, B], ..with_intents("intents, invalidation, fault", &[MOVE], 1) },
+    Scenario { faults: RESET, duplicates: 1, ..with_intents("intents, reset, faults", &[BOTH], 2) },
+    Scenario { faults: RESET, ..with_intents("intents, three keys, reset", &[ALL], 1) },
 ];

@@ -161,6 +161,7 @@ impl State {
                     let is_busy = |at: &Client| matches!(self.routers[*at].phase, Phase::Acquiring | Phase::Committing);
                     steps.extend((0..self.routers.len()).filter(is_busy).map(Step::KillRouter));
                 }
+                Fault::Reset => {}
                 Fault::ReplicaRead => {
                     steps.extend(self.next_read(model).map(|(client, key)| Step::ReadReplica(client, key)));
                 }

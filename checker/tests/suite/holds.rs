@@ -7,8 +7,10 @@ use ringhold_checker::holds::{Mutation, SCENARIOS, Verdict, explore};
 use crate::STATES_MAX;
 
 /// All kinds of steps except `Wait`, which is a violation.
-const STEPS: [&str; 17] = [
+const STEPS: [&str; 22] = [
     "Acknowledge",
+    "Acquire",
+    "Ask",
     "Begin",
     "Close",
     "Deliver",
@@ -18,12 +20,15 @@ const STEPS: [&str; 17] = [
     "Failover",
     "Fence",
     "FinishHandover",
+    "Forget",
+    "GiveUp",
     "Invalidate",
     "KillRouter",
     "LoseResponse",
     "ProposeHandover",
     "Read",
     "ReadReplica",
+    "Reset",
     "Write",
 ];
 
