@@ -29,6 +29,8 @@ const UNSENT_BYTES_MAX: usize = 16 << 10;
 
 /// The batch size, in bytes, at which queued requests are sent without waiting for more.
 const GATHER_BYTES: usize = 16 << 10;
+/// The bytes that are read before the callers get a turn. Only they can drop a response for which there is no memory.
+const TURN_BYTES: usize = 1 << 20;
 /// The call id of a liveness probe. No real call has this id.
 const PROBE_ID: u64 = u64::MAX;
 
@@ -101,8 +103,10 @@ struct Connection<'a, S> {
     alarm: Alarm,
     is_draining: bool,
     was_heard: bool,
-    /// Whether the previous poll yielded, so that more requests could join the next write.
+    /// Whether the previous poll yielded, so that more requests could join the next write, or callers could run.
     has_yielded: bool,
+    /// The bytes that have been read since the task last waited or yielded.
+    read_bytes: usize,
     /// A scratch list of the callers to wake, kept to reuse its allocation.
     wakers: Vec<Waker>,
 }
@@ -118,6 +122,7 @@ impl<'a, S: Stream> Connection<'a, S> {
             is_draining: false,
             was_heard: false,
             has_yielded: false,
+            read_bytes: 0,
             wakers: Vec::new(),
         }
     }
@@ -125,13 +130,12 @@ impl<'a, S: Stream> Connection<'a, S> {
     /// Sends and receives as much as possible. Becomes ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         if !mem::take(&mut self.has_yielded) && self.is_gathering() {
-            self.has_yielded = true;
-            // Polling `yield_now` once reschedules this task for after the runtime has polled its sockets.
-            let _ = pin!(yield_now()).poll(cx);
-            return Poll::Pending;
+            return self.yield_once(cx);
         }
+        self.read_bytes = 0;
         loop {
             match self.step(cx) {
+                Ok(Step::Again) if self.read_bytes >= TURN_BYTES => return self.yield_once(cx),
                 Ok(Step::Again) => {}
                 Ok(Step::Wait) => return Poll::Pending,
                 Ok(Step::Done) => return Poll::Ready(End::PeerShutDown),
@@ -140,6 +144,13 @@ impl<'a, S: Stream> Connection<'a, S> {
                 }
             }
         }
+    }
+
+    /// Reschedules this task for after the runtime has run the others and polled its sockets.
+    fn yield_once(&mut self, cx: &mut Context<'_>) -> Poll<End> {
+        self.has_yielded = true;
+        let _ = pin!(yield_now()).poll(cx);
+        Poll::Pending
     }
 
     /// Returns whether to yield once before writing, so that more calls can join the batch. One socket write costs as
@@ -164,7 +175,9 @@ impl<'a, S: Stream> Connection<'a, S> {
         if has_capacity_again {
             self.link.note_progress();
         }
+        let buffered = self.pipe.inbox().len();
         if let Poll::Ready(moved) = self.pipe.poll_read(cx)? {
+            self.read_bytes += self.pipe.inbox().len() - buffered;
             self.handle_read(moved)?;
             return Ok(Step::Again);
         }
