@@ -397,5 +397,5 @@ async fn follow_inside(inside: &tls::Tls, shared: &Shared) {
 }
 
 fn callers(options: &Options) -> Callers {
-    Callers::new(CallersOptions::default(), connector(options.inside.clone()))
+    Callers::within_budget(CallersOptions::default(), connector(options.inside.clone()), options.memory_bytes)
 }

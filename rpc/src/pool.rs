@@ -35,6 +35,8 @@ pub struct Callers(Arc<Shared>);
 
 struct Shared {
     connector: Arc<dyn Connector>,
+    /// The memory within which the pool's owner admits requests, or 0 if it has no such budget.
+    budget_bytes: usize,
     /// Read and written by every lookup of a caller. The lock is never held across an await.
     state: Mutex<State>,
 }
@@ -53,7 +55,14 @@ impl fmt::Debug for Callers {
 impl Callers {
     /// Creates an empty pool.
     pub fn new(options: CallersOptions, connector: Arc<dyn Connector>) -> Self {
-        Self(Arc::new(Shared { connector, state: Mutex::new(State { options, callers: HashMap::new() }) }))
+        Self::within_budget(options, connector, 0)
+    }
+
+    /// Creates an empty pool for requests that have been admitted to a memory budget. No queue refuses them for their bytes
+    /// before that budget is used up.
+    pub fn within_budget(options: CallersOptions, connector: Arc<dyn Connector>, budget_bytes: usize) -> Self {
+        let state = Mutex::new(State { options, callers: HashMap::new() });
+        Self(Arc::new(Shared { connector, budget_bytes, state }))
     }
 
     /// Returns the caller for `address`, and creates it if necessary. If `target` is set, the handshake fails with any
@@ -71,7 +80,9 @@ impl Callers {
         let caller =
             state.callers.entry(Key { address: address.to_owned(), channel, target, level }).or_insert_with(|| {
                 let hello = Hello { channel, cluster, from, target, level };
-                Caller::new(CallerOptions::new(address, hello), Arc::clone(&self.0.connector))
+                let mut options = CallerOptions::new(address, hello);
+                options.queue_bytes_max = options.queue_bytes_max.max(self.0.budget_bytes);
+                Caller::new(options, Arc::clone(&self.0.connector))
             });
         caller.clone()
     }
