@@ -102,7 +102,7 @@ pub async fn serve<F: Front>(
             let open =
                 queue.in_turn(async { accept(&listener, &limiter, &cancel).await.map(&mut spawn_connection) }).await;
             if open.is_some_and(|open| open > ALWAYS_ACCEPTED) {
-                front.usage().await_room_for_connection().await;
+                front.usage().await_room_for_buffers().await;
             }
         }
     };

@@ -153,8 +153,9 @@ impl Budget {
 }
 
 impl Usage {
-    /// Waits while so much memory is in use that only the reserve is left. A connection cannot be refused its buffers later.
-    pub(crate) async fn await_room_for_connection(&self) {
+    /// Waits while so much memory is in use that only the reserve is left. Call it before allocating buffers for a
+    /// connection, because those cannot be refused later.
+    pub async fn await_room_for_buffers(&self) {
         while !self.budget.can_fit(self.budget.used()) {
             tokio::time::sleep(MEASURE_INTERVAL).await;
         }

@@ -257,8 +257,7 @@ async fn a_request_notices_that_unreserved_memory_was_freed() {
 #[tokio::test(start_paused = true)]
 async fn new_connections_wait_only_while_nothing_but_the_reserve_is_left() {
     let usage = measured();
-    let has_room =
-        async || tokio::time::timeout(Duration::from_secs(60), usage.await_room_for_connection()).await.is_ok();
+    let has_room = async || tokio::time::timeout(Duration::from_secs(60), usage.await_room_for_buffers()).await.is_ok();
     allocate(90);
     assert!(has_room().await);
     allocate(1);

@@ -46,6 +46,10 @@ pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<T
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    // With its buffers and the start of a body, a request takes about 50 kB before it can be refused. Probes must not wait.
+    if !io.inbox.starts_with(b"GET ") {
+        api.usage().await_room_for_buffers().await;
+    }
     let (activity, target) = (io.activity.clone(), target_of(&io.inbox));
     let (is_scan, is_raw) = (is_scan(target), target.starts_with(raw_path::PREFIX.as_bytes()));
     // This flag is set when the connection is certain to be at a request boundary once the response has been sent.
