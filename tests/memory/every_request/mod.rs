@@ -7,10 +7,14 @@ mod commands;
 mod crowd;
 mod routes;
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use reqwest::Method;
 use ringhold_harness::{fleet::Fleet, wait};
 use rustix::process::Signal;
 use serde_json::json;
+use tokio::time::timeout;
 
 use crate::{cgroup::Cgroup, churn::mib, router::LIMIT};
 
@@ -20,6 +24,9 @@ const VALUE_BYTES: usize = 1_000_000;
 /// The size of a crowd: so many clients, unless fewer already send more bytes than the cgroup has.
 const CLIENTS: usize = 3_000;
 const CROWD_BYTES: usize = 400_000_000;
+/// The time that a router gets to finish what a crowd has sent. Its pipelines are executed although their clients have left,
+/// and a million commands that each ask all nodes take minutes.
+const DRAIN_TIME: Duration = Duration::from_secs(5);
 
 /// A crowd, whose clients take turns among some requests.
 struct Case {
@@ -60,9 +67,13 @@ async fn no_route_or_command_gets_a_router_killed_behind_a_stalled_node() {
         fleet.process(0).stall();
         let responses = crowd::send(address, case).await;
         fleet.process(0).signal(Signal::CONT);
+        let is_idle = timeout(DRAIN_TIME, await_idle(&fleet)).await.is_ok();
         println!("{}: {responses:?}, and the peak so far is {} MiB", case.name, mib(cgroup.peak()));
         if cgroup.kills() > kills {
             killers.push(&case.name);
+        }
+        // A router that is still full would refuse the next crowd, which would then show nothing.
+        if !is_idle {
             start_router(&mut fleet).await;
         }
         await_large_write(&fleet).await;
@@ -74,6 +85,18 @@ async fn start_router(fleet: &mut Fleet) {
     let flags = ["--redis-port", "0", "--workers", "2", "--cache-request-timeout-ms", "2000"];
     fleet.start_router_with(&flags, &[("CACHE_ACCESS_LOG_ENABLED", "false")]).await;
     await_large_write(fleet).await;
+}
+
+/// Waits until the router uses little of its memory. A router that has been killed never does.
+async fn await_idle(fleet: &Fleet) {
+    let api = fleet.api();
+    wait::until("the router to be idle", async || {
+        let metrics = api.request(Method::GET, "/metrics").send().await.ok()?.text().await.ok()?;
+        let used = metrics.lines().find_map(|line| line.strip_prefix("ringhold_router_memory_used_bytes "));
+        let used: u64 = used.expect("a router has this gauge").parse().expect("the gauge is a number");
+        (used < LIMIT / 4).then_some(())
+    })
+    .await;
 }
 
 /// Waits until the node is back, and the router has room again.
