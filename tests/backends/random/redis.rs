@@ -190,7 +190,7 @@ fn commands(item: &Written) -> Vec<(&'static str, Change, Read)> {
 
 /// Returns the commands for a hash with one field.
 fn hash_commands(item: &Written) -> Vec<(&'static str, Change, Read)> {
-    let put = Change::Edit(Edit::Overwrite(item.value.clone()), item.strategy);
+    let put = Change::Edit(Edit::Replace(item.value.clone()), item.strategy);
     let was_new: Read = |reply| Outcome::Applied(vec![Fact::Exists(!is_yes(reply))]);
     vec![
         ("HSET key f value", put.clone(), was_new),

@@ -142,10 +142,6 @@ impl Tenant {
     pub fn new_text(&mut self, key: &str) -> String {
         let number = self.random.random_range(1..1_000_000_000);
         let padding = *[0, 60, 60, 1_500].choose(&mut self.random).unwrap();
-        if is_hash(key) {
-            // All values of a key have one length, so that setting the field counts as overwriting its start.
-            return format!("{number:09}{}", "x".repeat([0, 20, 60, 1_500][usize::from(key.as_bytes()[1] - b'0')]));
-        }
         if is_counter(key) { number.to_string() } else { format!("v{number}{}", "x".repeat(padding)) }
     }
 

@@ -65,6 +65,8 @@ pub enum Edit {
     Append(Vec<u8>),
     /// Overwrites the first bytes.
     Overwrite(Vec<u8>),
+    /// Replaces all bytes.
+    Replace(Vec<u8>),
     /// Sets the highest bit of the first byte.
     SetFirstBit,
 }
@@ -191,6 +193,7 @@ impl Edit {
             Self::Add(by) => (String::from_utf8_lossy(old).parse().unwrap_or(0_i64) + by).to_string().into(),
             Self::Append(end) => [old, end].concat(),
             Self::Overwrite(start) => [start, from(start.len())].concat(),
+            Self::Replace(new) => new.clone(),
             Self::SetFirstBit => [&[old.first().unwrap_or(&0) | 0x80], from(1)].concat(),
         }
     }
