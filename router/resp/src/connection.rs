@@ -203,7 +203,7 @@ impl<S: Stream> Connection<'_, S> {
                 {
                     rest = &rest[1..];
                     Box::pin(self.send_with_value(value)).await?;
-                } else if self.reply.out.len() >= OUT_BYTES {
+                } else if self.is_too_large(self.reply.out.len()) {
                     self.send().await?;
                 }
             }

@@ -26,6 +26,8 @@ use tokio::{
 use super::{Connection, OUT_BYTES, REQUESTS_MAX};
 use crate::batch::bulk_header;
 
+/// The size in bytes that replaces [`OUT_BYTES`] unless the router's memory is plentiful.
+const SCARCE_OUT_BYTES: usize = 8 * 1024;
 /// The maximum number of request bytes that are buffered while the client is not reading its replies.
 const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The lower inbox limit for an unauthenticated client, in bytes.
@@ -69,12 +71,19 @@ impl<S: Stream> Connection<'_, S> {
         }
         self.reply.out.clear();
         usage::end_request();
-        if self.reply.out.capacity() > OUT_BYTES {
+        if self.is_too_large(self.reply.out.capacity()) {
             // Free the oversized buffer. Shrinking it would copy it, and so would growing it again.
             self.reply.out = Vec::new();
         }
         self.io.flush().await?;
         Ok(self.io.inbox.len() > before || self.refused.is_some())
+    }
+
+    /// Returns whether this many bytes of replies are too many to buffer, or to keep room for. Nothing can refuse that memory,
+    /// and thousands of connections may take it at once.
+    #[inline]
+    pub(super) fn is_too_large(&mut self, bytes: usize) -> bool {
+        bytes > SCARCE_OUT_BYTES && (bytes > OUT_BYTES || !self.memory.grow_if_plentiful(self.memory.bytes()))
     }
 
     fn inbox_bytes_max(&self) -> usize {
