@@ -46,11 +46,24 @@ class Row:
     budget: int
 
 
+def pipelines(commands: list[bytes]) -> list[bytes]:
+    return [b"".join(commands[first : first + 100]) for first in range(0, len(commands), 100)] * 10
+
+
+GETS = [encode("GET", key) for key in KEYS]
+SETS = [encode("SET", key, VALUE) for key in KEYS]
+INCRS = [encode("INCR", f"visits:{key}") for key in KEYS]
+# Each of 100 hashes gets ten fields.
+HSETS = [encode("HSET", f"cart:{number % 100}", key, VALUE) for number, key in enumerate(KEYS)]
 ROWS = [
-    Row("GET", [encode("GET", key) for key in KEYS], 2, 38_000),
-    Row("SET", [encode("SET", key, VALUE) for key in KEYS], 1, 89_500),
-    Row("100 GETs in a pipeline", [b"".join(encode("GET", key) for key in keys) for keys in BATCHES] * 10, 200, 960_000),
-    Row("100 SETs in a pipeline", [b"".join(encode("SET", key, VALUE) for key in keys) for keys in BATCHES] * 10, 100, 2_450_000),
+    Row("GET", GETS, 2, 38_000),
+    Row("SET", SETS, 1, 89_500),
+    Row("100 GETs in a pipeline", pipelines(GETS), 200, 960_000),
+    Row("100 SETs in a pipeline", pipelines(SETS), 100, 2_450_000),
+    Row("INCR", INCRS, 1, 92_000),
+    Row("HSET", HSETS, 1, 100_000),
+    Row("100 INCRs in a pipeline", pipelines(INCRS), 100, 3_100_000),
+    Row("100 HSETs in a pipeline", pipelines(HSETS), 100, 1_650_000),
     Row("REST set", [post("set", item(key, VALUE)) for key in KEYS], 0, 93_000),
     Row("REST get", [get(key) for key in KEYS], 0, 40_500),
     Row(
@@ -87,7 +100,7 @@ class Counted:
         self.folders = [machine.logs[pid].parent for pid in self.system.pids]
         self.dumps = itertools.count(1)
         self.command("instrumentation", "on")
-        self.warm_up(lambda: store(self.system.ports[0], [encode("SET", key, VALUE) for key in KEYS]))
+        self.warm_up(lambda: store(self.system.ports[0], SETS))
 
     def command(self, *words: str) -> None:
         """Sends a command to Callgrind in all processes."""
