@@ -122,12 +122,16 @@ impl Reservation {
     /// Grows the reservation to at least `bytes`, for memory that only makes a request faster. Returns false if more than a
     /// third of the budget would then be in use.
     pub fn grow_if_plentiful(&mut self, bytes: usize) -> bool {
-        let more = bytes.saturating_sub(self.counted);
-        let is_plentiful = self.holder.as_ref().is_none_or(|holder| holder.usage.budget.is_plentiful(more));
+        let is_plentiful = self.is_plentiful(bytes.saturating_sub(self.counted));
         if is_plentiful {
             self.resize_anyway(bytes.max(self.bytes));
         }
         is_plentiful
+    }
+
+    /// Returns whether at most a third of the budget would be in use with `more` bytes.
+    pub fn is_plentiful(&self, more: usize) -> bool {
+        self.holder.as_ref().is_none_or(|holder| holder.usage.budget.is_plentiful(more))
     }
 
     /// Resizes the reservation for memory that cannot be refused any more. Later requests are refused instead.

@@ -82,8 +82,8 @@ impl<S: Stream> Connection<'_, S> {
     /// Returns whether this many bytes of replies are too many to buffer, or to keep room for. Nothing can refuse that memory,
     /// and thousands of connections may take it at once.
     #[inline]
-    pub(super) fn is_too_large(&mut self, bytes: usize) -> bool {
-        bytes > SCARCE_OUT_BYTES && (bytes > OUT_BYTES || !self.memory.grow_if_plentiful(self.memory.bytes()))
+    pub(super) fn is_too_large(&self, bytes: usize) -> bool {
+        bytes > SCARCE_OUT_BYTES && (bytes > OUT_BYTES || !self.memory.is_plentiful(0))
     }
 
     fn inbox_bytes_max(&self) -> usize {
