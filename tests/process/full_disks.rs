@@ -105,7 +105,8 @@ async fn a_disk_with_room_only_for_small_rows_fails_over() {
 #[ignore = "needs root"]
 async fn a_node_that_has_started_on_a_full_disk_regains_its_reserve() {
     let (mut fleet, volumes) = start().await;
-    let reserve = fleet.members[2].data.join("start.reserved");
+    // The reserve is whole only with its last piece, and a busy disk creates them slowly.
+    let reserve = fleet.members[2].data.join("start.reserved/15");
     wait::until("the reserve", async || reserve.exists().then_some(())).await;
     fleet.kill(&[2]);
     volumes[2].fill();
