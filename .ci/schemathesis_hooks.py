@@ -178,6 +178,9 @@ def in_memory(body):
         if body.get("ttl_jitter") and not body.get("ttl"):
             # Jitter shortens a TTL that the request gives, which the schema does not say.
             outside["ttl_jitter"] = 0
+        if isinstance(body.get("min"), int) and isinstance(body.get("max"), int) and body["min"] > body["max"]:
+            # The bounds of an increment must be in order, which the schema cannot say.
+            outside["min"] = body["max"]
         return {**body, **outside} if outside else body
     return body
 
