@@ -96,7 +96,10 @@ def test_a_warm_up_takes_tags_and_otherwise_keeps_those_of_an_item(cache: Client
 
 def test_tagged_items_get_past_the_popular_ones_of_a_full_cache(cache: Client) -> None:
     cache.update_config(max_items=300, strategy="lfu")
-    cache.set_many(popular := {f"popular{number}": 1 for number in range(900)})
+    popular = [f"popular{number}" for number in range(900)]
+    # For one large batch, the nodes evict for each other's replicas at once, which can leave a quarter of the cache empty.
+    for start in range(0, len(popular), 30):
+        cache.set_many(dict.fromkeys(popular[start : start + 30], 1))
     for _ in range(3):
         cache.get_many(popular)
     assert cache.warm({f"new{number}": 1 for number in range(100)}, ttl=0, tags=["t"]).evicted

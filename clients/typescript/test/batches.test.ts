@@ -80,8 +80,10 @@ clusterTest('a warm-up with tags fails for exactly the items that do not fit', a
 clusterTest('tagged items get past the popular ones of a full cache', async ({ cache }) => {
   const entries = (prefix: string, length: number) => Array.from({ length }, (_, at) => [prefix + at, 1] as const);
   await cache.updateConfig({ maxItems: 300, strategy: 'lfu' });
-  await cache.setMany(entries('popular', 900));
-  for (let round = 0; round < 3; round++) await cache.getMany(entries('popular', 900).map(([key]) => key));
+  const popular = entries('popular', 900);
+  // For one large batch, the nodes evict for each other's replicas at once, which can leave a quarter of the cache empty.
+  for (let start = 0; start < popular.length; start += 30) await cache.setMany(popular.slice(start, start + 30));
+  for (let round = 0; round < 3; round++) await cache.getMany(popular.map(([key]) => key));
   ok((await cache.warm(entries('new', 100), { ttl: 0, tags: ['t'] })).evicted);
   const items = await collect(cache.export({ pattern: 'new*' }));
   deepEqual(
