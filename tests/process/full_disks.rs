@@ -105,16 +105,17 @@ async fn a_disk_with_room_only_for_small_rows_fails_over() {
 #[ignore = "needs root"]
 async fn a_node_that_has_started_on_a_full_disk_regains_its_reserve() {
     let (mut fleet, volumes) = start().await;
+    let reserve = fleet.members[2].data.join("start.reserved");
     // The reserve is whole only with its last piece, and a busy disk creates them slowly.
-    let reserve = fleet.members[2].data.join("start.reserved/15");
-    wait::until("the reserve", async || reserve.exists().then_some(())).await;
+    let last_piece = reserve.join("15");
+    wait::until("the reserve", async || last_piece.exists().then_some(())).await;
     fleet.kill(&[2]);
     volumes[2].fill();
     fleet.start_nodes(&[2]);
     fleet.wait_ready(2).await;
     assert!(!reserve.exists());
     volumes[2].free();
-    wait::until("a new reserve", async || reserve.exists().then_some(())).await;
+    wait::until("a new reserve", async || last_piece.exists().then_some(())).await;
 }
 
 #[tokio::test]
