@@ -97,7 +97,7 @@ def test_a_warm_up_takes_tags_and_otherwise_keeps_those_of_an_item(cache: Client
 def test_tagged_items_get_past_the_popular_ones_of_a_full_cache(cache: Client) -> None:
     cache.update_config(max_items=300, strategy="lfu")
     popular = [f"popular{number}" for number in range(900)]
-    # For one large batch, the nodes evict for each other's replicas at once, which can leave a quarter of the cache empty.
+    # One batch of all these items can leave a quarter of the cache empty, and the warm-up with nothing to evict.
     for start in range(0, len(popular), 30):
         cache.set_many(dict.fromkeys(popular[start : start + 30], 1))
     for _ in range(3):

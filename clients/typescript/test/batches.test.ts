@@ -81,7 +81,7 @@ clusterTest('tagged items get past the popular ones of a full cache', async ({ c
   const entries = (prefix: string, length: number) => Array.from({ length }, (_, at) => [prefix + at, 1] as const);
   await cache.updateConfig({ maxItems: 300, strategy: 'lfu' });
   const popular = entries('popular', 900);
-  // For one large batch, the nodes evict for each other's replicas at once, which can leave a quarter of the cache empty.
+  // One batch of all these items can leave a quarter of the cache empty, and the warm-up with nothing to evict.
   for (let start = 0; start < popular.length; start += 30) await cache.setMany(popular.slice(start, start + 30));
   for (let round = 0; round < 3; round++) await cache.getMany(popular.map(([key]) => key));
   ok((await cache.warm(entries('new', 100), { ttl: 0, tags: ['t'] })).evicted);
