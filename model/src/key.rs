@@ -20,6 +20,9 @@ pub const OWN_NAMESPACE: NamespaceId = NamespaceId(0);
 /// The start of the keys in [`OWN_NAMESPACE`] that mark a range's index as complete. They are stored under their range's
 /// lowest hash instead of their own.
 pub const INDEX_MARKER_PREFIX: &str = "index:";
+/// The internal namespace for the intents and decisions of transactions, which are stored under the hashes of the keys that
+/// they belong to. No log index reaches its id.
+pub const TRANSACTIONS_NAMESPACE: NamespaceId = NamespaceId(u64::MAX - 1);
 /// The id used for a namespace that has not been created yet. It never contains items.
 pub const NO_NAMESPACE: NamespaceId = NamespaceId(u64::MAX);
 /// The maximum length of a namespace's name, in bytes.
@@ -117,6 +120,11 @@ pub fn is_escaped_bytes(text: &[u8]) -> bool {
 pub fn is_namespace(name: &str) -> bool {
     (1..=NAMESPACE_BYTES_MAX).contains(&name.len())
         && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))
+}
+
+/// Returns whether a namespace belongs to the cluster itself, and so is left out of limits and statistics.
+pub fn is_internal(namespace: NamespaceId) -> bool {
+    namespace == OWN_NAMESPACE || namespace == TRANSACTIONS_NAMESPACE
 }
 
 /// Returns the key's position in the hash space: its xxh3-64 hash, seeded with the cluster's seed and the namespace.

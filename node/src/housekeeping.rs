@@ -1,5 +1,5 @@
 //! The node's background thread. It applies each new cluster state to the engine, frees expired items, proposes
-//! membership changes and runs the backends' tasks.
+//! membership changes, finishes abandoned transactions and runs the backends' tasks.
 //!
 //! Each piece of work is a bounded step under one shard's lock, so reads and writes never wait long for it.
 
@@ -22,7 +22,7 @@ use crate::{
     execution::threads::{END_MAX, blocking},
     filled,
     node::Node,
-    proposals, replacement,
+    proposals, replacement, resolver,
     tiering::{clean, local::Disks, requests::remove_due_fields},
 };
 
@@ -67,6 +67,7 @@ pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
             remove_due_fields(&node.tiering),
             node.tiering.keep_renewing_token(),
             close_for_handovers(node),
+            resolver::run(node),
             replacement::take_over(&node.base),
             node.base.pace.watch()
         )

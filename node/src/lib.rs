@@ -31,6 +31,7 @@ mod proposals;
 mod pubsub;
 mod replacement;
 mod replication;
+mod resolver;
 mod rpc;
 mod service;
 pub mod simulated;

@@ -161,7 +161,9 @@ pub enum Fault {
         max: u64,
     },
     /// The transaction's writes are together too large ever to fit on one of the nodes.
-    #[error("the transaction needs more {what} than a node may hold: at least {needed}, where the limit is {max}")]
+    #[error(
+        "the transaction needs more {what} than a node may hold: at least {needed}, where the limit is {max}; split it, or send its writes as a batch or a plain pipeline"
+    )]
     TransactionTooLarge {
         /// Whether `needed` and `max` count items or bytes.
         what: Allotted,

@@ -176,6 +176,13 @@ methods! {
     PointAndBackends = 68,
     /// Measures the node's disks, and returns a [`VolumeRoom`](super::VolumeRoom) for each volume (data channel).
     Room = 69,
+    /// Asks the primary of a transaction's anchor for its [`Decision`](super::Decision) (data channel).
+    Decision = 70,
+    /// Returns an [`IntentsReply`](super::IntentsReply) (data channel).
+    Intents = 71,
+    /// Like `PointWith`. The response ends with four little-endian bytes: a number of milliseconds during which no transaction
+    /// has written any of the keys (data channel).
+    PointAndAge = 72,
 }
 
 impl Method {
@@ -211,7 +218,12 @@ impl Method {
     /// Returns whether the node may apply writes as soon as it receives this call, before it knows whether it has to
     /// wait to respond. If the node then cannot wait, it must not return an error that means "not applied".
     pub const fn writes_at_once(self) -> bool {
-        matches!(self, Self::Point | Self::PointWait | Self::PointWith | Self::PointAndBackends)
+        matches!(self, Self::Point | Self::PointWait | Self::PointWith | Self::PointAndBackends | Self::PointAndAge)
+    }
+
+    /// Returns whether the call's request is a [`PointRequest`](super::PointRequest) after one byte of options.
+    pub const fn has_point_options(self) -> bool {
+        matches!(self, Self::PointWith | Self::PointAndBackends | Self::PointAndAge)
     }
 
     /// Returns whether only nodes may call this method, and routers may not.
@@ -238,6 +250,8 @@ impl Method {
             | Self::Replicate
             | Self::ReadNotes
             | Self::Room
+            | Self::Decision
+            | Self::Intents
             | Self::Settle => true,
             Self::Propose
             | Self::Watch
@@ -276,6 +290,7 @@ impl Method {
             | Self::SharedRemove
             | Self::PointWith
             | Self::PointAndBackends
+            | Self::PointAndAge
             | Self::Simulations
             | Self::Compression
             | Self::Why

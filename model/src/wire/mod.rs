@@ -23,6 +23,7 @@ mod election;
 mod fault;
 mod fence;
 mod handover;
+mod intents;
 mod lease;
 mod method;
 mod outcome;
@@ -71,6 +72,7 @@ pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
 pub use fence::FenceRequest;
 pub use handover::{PrepareHandoverReply, PrepareHandoverRequest};
+pub use intents::{Anchor, Decision, DecisionRequest, IntentsReply};
 pub use lease::{
     LeaderSilenceReply, LeaderSilenceRequest, LeaseRefusal, LeaseRequest, LeasesReply, NodeLease, RenewReply,
     RenewRequest,

@@ -157,7 +157,7 @@ pub enum Action<'a> {
     Transact {
         /// The sequence number of the operation id. A transaction's operations on one key have ascending numbers.
         n: u64,
-        /// The id of the transaction, which is unique within its router worker.
+        /// The id of the transaction's attempt, which is random.
         transaction: u64,
         /// Whether this is the transaction's first operation on the key, which acquires the hold.
         acquires: bool,
@@ -252,7 +252,7 @@ impl Action<'_> {
         match self {
             Self::Delete { .. } | Self::Touch { .. } | Self::Run { .. } => true,
             Self::Edit { edit, .. } => edit.put.is_empty() || !edit.remove.is_empty(),
-            Self::Transact { step, .. } => matches!(**step, Step::Commit),
+            Self::Transact { step, .. } => step.is_commit(),
             _ => false,
         }
     }

@@ -3,13 +3,14 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    intents::Anchor,
     parts::{Parts, bytes, number},
     point::{Condition, NewRecord},
     raw,
     structure::{Edit, Pick},
     ttl::Ttl,
 };
-use crate::events::EventNames;
+use crate::{events::EventNames, ids::RangeId};
 
 /// The maximum number of commands in one program, which limits the time for which it locks a shard.
 pub const PROGRAM_COMMANDS_MAX: usize = 1_000;
@@ -126,13 +127,32 @@ pub enum Step<'a> {
     Delete(Vec<Condition>),
     /// Applies the staged record as one effect, and ends the hold.
     Commit,
-    /// Discards the staged record, and ends the hold. The outcome is a miss.
+    /// Discards the staged record and its intent, and ends the hold. The outcome is a miss.
     Release,
     /// Sets the keyspace notification names that the change feed reports for the preceding write. The outcome is a
     /// miss.
     Name(EventNames),
     /// Renews this hold and all the transaction's other holds at the node. The outcome is a miss.
     HoldAll,
+    /// Replicates the staged write as an intent, which blocks the key until it is applied or released. The outcome is a miss.
+    /// It fails with `ReplyFull` if the request has already prepared many bytes, and can then be sent again.
+    Prepare(Anchor),
+    /// Stores the decision that commits all intents of the transaction. The key is its anchor.
+    Decide {
+        /// See [`Anchor::resets`].
+        resets: u32,
+        /// The ranges that have its intents.
+        ranges: Vec<RangeId>,
+    },
+    /// Like [`Step::Commit`] after the decision. It needs no hold, and succeeds if the intent has been applied already.
+    Apply,
+}
+
+impl Step<'_> {
+    /// Returns whether the step makes the staged write visible.
+    pub const fn is_commit(&self) -> bool {
+        matches!(self, Self::Commit | Self::Apply)
+    }
 }
 
 #[cfg(test)]

@@ -90,7 +90,7 @@ impl Engine {
         let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
         let incarnation = state.nodes.get(&me).and_then(|node| node.incarnation).map(|incarnation| incarnation.0);
         let is_absent = state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&me));
-        let mut outputs = Vec::new();
+        let (mut outputs, is_first) = (Vec::new(), self.view.load().held_ranges == 0);
         for shard in &self.shards {
             let count = shard.lock().parts.len();
             for at in 0..count {
@@ -114,6 +114,9 @@ impl Engine {
                 }
                 if !was_in_sync || part.range.member() != member || record.resets != resets {
                     part.in_sync_since_ms = now.mono_ms;
+                }
+                if part.range.is_in_sync() && (!was_in_sync || is_first) {
+                    self.shared.recent_commits.note_join(now.mono_ms);
                 }
                 // In the first state, all earlier resets look new. Only one by this node's own start is known to be.
                 let is_reset_by_start = record.primary == Some(me) && Some(record.epoch.0) == incarnation;

@@ -3,7 +3,7 @@
 use ringhold_model::{
     NamespaceId, RangeId, RouterId,
     config::Backend,
-    key::OWN_NAMESPACE,
+    key::is_internal,
     wire::{Attribution, MissCause, MissCounts, RECENT_MINUTES, SpaceReads, WhyReply, WhyRequest},
 };
 
@@ -66,7 +66,7 @@ impl Engine {
     /// Returns the reads of the spaces of one namespace, or of all. Spaces without reads are left out.
     pub fn space_reads(&self, namespace: Option<NamespaceId>, now: Now) -> Vec<SpaceReads> {
         let view = self.view.load();
-        let is_wanted = |own: NamespaceId| namespace.map_or(own != OWN_NAMESPACE, |wanted| own == wanted);
+        let is_wanted = |own: NamespaceId| namespace.map_or(!is_internal(own), |wanted| own == wanted);
         let times = self.jobs.usage_history.up_to_date(&self.view, &self.shards, now);
         let mut spaces = Vec::new();
         for (namespace, backend) in view.spaces.iter().map(|info| info.key()).filter(|key| is_wanted(key.0)) {

@@ -12,7 +12,7 @@ use ringhold_model::{
     cluster::{ClusterState, Member, RangeRecord},
     config::Backend,
     fail_point::FailPoint,
-    key::{OWN_NAMESPACE, range_of},
+    key::{is_internal, range_of},
 };
 use serde::{Deserialize, Serialize};
 
@@ -261,7 +261,7 @@ impl Loader {
             SavedPart::Record(ChunkRecord { namespace, backend, generation, hash, mut record }) => {
                 self.age(&mut record.ttl_ms);
                 let record = Record::from_ref(&record, namespace, &self.engine.shared.dictionaries, self.now.mono_ms)?;
-                if backend == Backend::Memory && namespace != OWN_NAMESPACE {
+                if backend == Backend::Memory && !is_internal(namespace) {
                     self.bytes += (self.engine.shared.charge)(&record.block);
                 }
                 if self.is_full() {

@@ -10,7 +10,8 @@ use ringhold_rpc::{
 };
 
 use super::{
-    backup, behind, changes, claims, compression, diagnosis, fence, key_wait, many, other_backends, point,
+    backup, behind, changes, claims, commit_age, compression, diagnosis, fence, intents, key_wait, many,
+    other_backends, point,
     relay::{self, Relay},
     replicate::{self, Lanes},
     room, shedding,
@@ -42,7 +43,7 @@ impl Service for DataService {
         if let Some(engine) = self.node.engine() {
             let glimpse = |(method, body): (Method, _)| match method {
                 Method::Point => Glimpse::of(body),
-                Method::PointWith | Method::PointAndBackends => Glimpse::of(<[u8]>::get(body, 1..)?),
+                _ if method.has_point_options() => Glimpse::of(<[u8]>::get(body, 1..)?),
                 _ => None,
             };
             engine.prefetch(calls.filter_map(glimpse));
@@ -66,8 +67,7 @@ impl DataService {
     /// Handles a call inside a server span, if the trace is sampled.
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
         // The options of a single-key call do not change the name of its span.
-        let has_options = matches!(call.method, Method::PointWith | Method::PointAndBackends);
-        let name = format!("{:?}", if has_options { Method::Point } else { call.method });
+        let name = format!("{:?}", if call.method.has_point_options() { Method::Point } else { call.method });
         let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.dispatch(call) };
         let within = async |mut span: Span, reply: LaterReply| {
             let reply = span.run(reply).await;
@@ -88,6 +88,8 @@ impl DataService {
         match call.method {
             Method::Point | Method::PointWith | Method::PointWait => point::call(&self.node, call),
             Method::PointAndBackends => other_backends::call(&self.node, call),
+            Method::PointAndAge => commit_age::call(&self.node, call),
+            Method::Decision | Method::Intents => intents::call(&self.node, call),
             Method::Scan
             | Method::FirstKeys
             | Method::UncountedKeys

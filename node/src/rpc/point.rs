@@ -87,12 +87,14 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 /// Returns whether an operation commits, renews or releases a hold. Other requests may be waiting for that hold, so the
 /// operation never waits for a turn.
 fn continues_hold(op: &PointOp<'_>) -> bool {
-    matches!(&op.action, Action::Transact { acquires: false, step, .. } if matches!(**step, Step::Commit | Step::Hold | Step::HoldAll | Step::Release))
+    let Action::Transact { acquires: false, step, .. } = &op.action else { return false };
+    step.is_commit()
+        || matches!(**step, Step::Hold | Step::HoldAll | Step::Release | Step::Prepare(_) | Step::Decide { .. })
 }
 
 /// Returns whether a request needs an external backend. One for the `memory` backend does so for write-through or
 /// write-behind items, unless it is in the cluster's internal namespace.
-fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
+pub(crate) fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
     let may_lack = node.tiering.stores.may_lack_items() || node.tiering.stores.replicas_lacking_since() != 0;
     request.backend != Backend::Memory
         || (request.namespace != OWN_NAMESPACE

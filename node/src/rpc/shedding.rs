@@ -81,7 +81,7 @@ pub(super) fn wait_for_replicas(
 fn read(method: Method, body: &[u8]) -> Option<(PointOptions, PointRequest<'_>)> {
     let (options, request) = match (method, body) {
         (Method::Point, request) => (0, request),
-        (Method::PointWith | Method::PointAndBackends, [options, request @ ..]) => (*options, request),
+        (_, [options, request @ ..]) if method.has_point_options() => (*options, request),
         _ => return None,
     };
     Some((PointOptions::from_byte(options), PointRequest::read_next(request).ok()?.0))

@@ -11,7 +11,6 @@ use std::{collections::BTreeMap, future, time::Duration};
 use ringhold_model::{
     Epoch, NodeId, RangeId,
     cluster::{Command, Move},
-    fail_point::FailPoint,
     wire::{Method, PrepareHandoverReply, PrepareHandoverRequest},
 };
 use ringhold_rpc::{Caller, Deadline};
@@ -128,8 +127,7 @@ impl Preparation {
 /// Returns the range's primary if it is alive and can have holds.
 fn primary_to_ask(facts: &Facts<'_>, step: &Move) -> Option<NodeId> {
     let primary = facts.state.range(step.range)?.primary?;
-    let has_holds = !FailPoint::HandOverOpenHolds.is_set();
-    (has_holds && facts.leases.holds(primary)).then_some(primary)
+    facts.leases.holds(primary).then_some(primary)
 }
 
 /// Asks the primary to close the ranges, and signals `ready` once their holds have ended. It then keeps them closed for

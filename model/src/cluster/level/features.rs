@@ -47,6 +47,8 @@ impl FeatureLevel {
     pub const STORED_STATS: Self = Self::V8;
     /// An increment can have a lower and an upper bound.
     pub const BOUNDED_SUMS: Self = Self::V8;
+    /// Transactions commit with intents and one decision, whatever their size, and so do `MSET` and `DEL`.
+    pub const ATOMIC_COMMITS: Self = Self::V8;
 
     /// Lists the main features of this release that a cluster at this level lacks, as operators know them.
     pub fn missing_features(self) -> String {

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     records::Block,
     replica::{Members, OpResult},
-    table::{Engine, Item, KeptResult, Outcome, Shard, Staged},
+    table::{Engine, Item, KeptResult, Outcome, Staged},
 };
 
 /// One or more writes to a key that have been evaluated, and that will become at most one effect.
@@ -86,7 +86,13 @@ impl Engine {
         let former_size = current.map_or(0, |at| Item::of(shard.slots.get(at), context.info, context.now).info().size);
         let change = |staged, writes| StagedChange { staged, writes, former_size, plain: None };
         if let Some(step) = commit {
-            let staged = self.staged_by_hold(context, &mut shard, op, step)?;
+            // The hold or the intent stays, and so keeps readers waiting while the row is written.
+            if let Some(hold) = shard.holds.get_mut(op.hash).filter(|hold| step.ends(hold, op)) {
+                hold.ends_at_ms = hold.ends_at_ms.max(context.now.mono_ms + HOLD_MS);
+            }
+            let Some((staged, _)) = shard.to_commit(&self.shared, context, op, step)? else {
+                return Ok(Break(Outcome::Committed { version: None, has_written: true }));
+            };
             let outcome = Outcome::Committed { version: None, has_written: staged.has_effect() };
             return Ok(Continue(change(staged, vec![self.staged_write(context, id, outcome)])));
         }
@@ -124,28 +130,6 @@ impl Engine {
         change.staged = staged;
         change.writes.push(self.staged_write(context, id, outcome));
         true
-    }
-
-    /// Returns what a transaction has staged under its hold. The hold stays, and so keeps readers waiting while the row is
-    /// written.
-    fn staged_by_hold(
-        &self,
-        context: &RequestContext<'_>,
-        shard: &mut Shard,
-        op: &PointOp<'_>,
-        step: TransactionStep<'_>,
-    ) -> Result<Staged, Fault> {
-        let hold = shard.holds.get_mut(op.hash).filter(|hold| step.continues(hold, op)).ok_or(Fault::HoldLost)?;
-        hold.ends_at_ms = hold.ends_at_ms.max(context.now.mono_ms + HOLD_MS);
-        let (staged, is_invalidated) = (hold.staged.clone(), hold.is_invalidated);
-        let (staged, existing) = shard.to_commit(context, op, staged, is_invalidated);
-        if existing.map(|at| shard.slots.get(at).block().version()) != staged.base {
-            return Err(Fault::HoldLost);
-        }
-        if staged.has_effect() {
-            context.check_replicas(&shard.parts[shard.part_index(&self.shared, op.hash)].range)?;
-        }
-        Ok(staged)
     }
 
     /// Pairs an outcome with the result that a retry gets.

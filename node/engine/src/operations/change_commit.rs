@@ -11,6 +11,7 @@ use super::{
     commit::ReadyToApply,
     context::{RequestContext, Waits},
     room::{Growth, Shortfall},
+    transact::TransactionStep,
 };
 use crate::{
     records::Margin,
@@ -54,7 +55,7 @@ impl Engine {
                 .and(Err(declined.clone()));
         }
         // A hold that has expired is not needed, because the node has kept the key locked.
-        let hold = shard.holds.get_mut(op.hash).filter(|hold| commit.is_some_and(|step| step.continues(hold, op)));
+        let hold = shard.holds.get_mut(op.hash).filter(|hold| commit.is_some_and(|step| step.ends(hold, op)));
         let (is_held, is_invalidated) = (hold.is_some(), hold.as_ref().is_some_and(|hold| hold.is_invalidated));
         hold.and_then(|hold| hold.reserved.take()).into_iter().for_each(|room| room.release_but(&shared.total, 0, 0));
         let existing = match commit {
@@ -62,6 +63,11 @@ impl Engine {
             None => shard.find_for_write(shared, context.info, (op.hash, op.key.as_bytes()), context.now),
         };
         let stores = change.staged.has_effect() && change.staged.record.is_some();
+        let decided = commit.filter(TransactionStep::is_decided);
+        // Without a hold, only the intent shows that an invalidation or a clear has come while the row was written.
+        let is_void =
+            |step| matches!(shard.to_commit(shared, context, op, step), Ok(Some((Staged { record: None, .. }, _))));
+        let is_invalidated = is_invalidated || (stores && !is_held && decided.is_some_and(is_void));
         if existing.map(|at| shard.slots.get(at).block().version()) != change.staged.base || (is_invalidated && stores)
         {
             return Err(Fault::NotCommitted);
@@ -71,6 +77,7 @@ impl Engine {
             let growth = self.change_growth(shard, change, existing);
             // The transaction's steps have passed the quota.
             let growth = if commit.is_some() { growth.outside_quota() } else { growth };
+            let margin = if decided.is_some() && margin != Margin::Replicas { Margin::Overdraft } else { margin };
             if let Err(shortfall) = self.reserve_room(context, shard, op.hash, &growth, margin)? {
                 return Ok(Err(shortfall));
             }
@@ -78,7 +85,9 @@ impl Engine {
         if is_held {
             shard.holds.take(op.hash);
         }
-        self.order_change(context, shard, op, (change, existing), waits).map(Ok)
+        let outcome = self.order_change(context, shard, op, (change, existing), waits)?;
+        commit.into_iter().for_each(|step| shard.finish_intent(shared, context, (op.hash, step.transaction), waits));
+        Ok(Ok(outcome))
     }
 
     /// Keeps the item that a swap replaces, so that a retry gets it too.

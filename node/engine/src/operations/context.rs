@@ -20,6 +20,8 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct RequestContext<'a> {
     pub(crate) info: &'a Arc<SpaceInfo>,
+    /// The space of the intents and decisions.
+    pub(crate) transactions: &'a SpaceInfo,
     pub(crate) view: u64,
     pub(crate) router: RouterId,
     pub(crate) lowest_open: u64,
@@ -43,7 +45,7 @@ pub(crate) struct RequestContext<'a> {
     /// The time that this request has spent waiting for held keys, in milliseconds. It is deducted from the lifetime of
     /// the holds that the request acquires.
     pub(crate) waited_ms: u64,
-    /// The total size of the replies that the request's programs have produced so far.
+    /// The total size of the replies that the request's programs have produced so far, and of its intents.
     pub(crate) reply_bytes: Cell<usize>,
     /// The CPU time that the request's scripts have taken so far.
     pub(crate) script_time: Cell<Duration>,
@@ -81,9 +83,10 @@ impl Waits<'_> {
 }
 
 impl<'a> RequestContext<'a> {
-    pub(crate) fn of<O>(request: &PointFrame<O>, view: &View, info: &'a Arc<SpaceInfo>, now: Now) -> Self {
+    pub(crate) fn of<O>(request: &PointFrame<O>, view: &'a View, info: &'a Arc<SpaceInfo>, now: Now) -> Self {
         Self {
             info,
+            transactions: view.transactions().unwrap_or(info),
             view: view.index,
             router: request.router,
             lowest_open: request.lowest_open,

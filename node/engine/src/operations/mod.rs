@@ -10,10 +10,12 @@
 //! - A retried write is applied once and gets its original result (S4).
 //! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
 //! - Operations on a key that a transaction holds wait for the hold to end (S6).
+//! - An intent is applied if, and only if, its transaction has a decision (S8, S9).
 //!
 //! Reading order: `point` and `slices` (the entry points), `work`, `actions`, `reads`, the three shared steps above, then
 //! the direct writes `write`, `delete` and `edit`. Everything else works on a staged copy of the record: `stage`, `steps`,
-//! `keyspace`, `run`, `transact` and `commit`. A change of a stored item is staged (`change`), stored in its backend by the
+//! `keyspace`, `run`, `transact` and `commit`. A transaction ends in `intents`, `decisions` and `transact_commit`.
+//! A change of a stored item is staged (`change`), stored in its backend by the
 //! node (`stored`), and committed (`change_commit`). `prepare` checks a plain set or delete of such an item in advance, and
 //! `overwrite` reserves the room for a write that first removes a row.
 
@@ -25,12 +27,14 @@ pub(super) mod check;
 mod claim;
 mod commit;
 mod context;
+pub(super) mod decisions;
 pub(super) mod deferred;
 mod delete;
 mod draft;
 mod edit;
 mod finish;
 mod increment;
+mod intents;
 pub(super) mod interrupted;
 mod keep_ttl;
 mod key_wait;
@@ -52,6 +56,7 @@ pub(super) mod stored;
 mod stored_copy;
 mod superseded;
 mod transact;
+mod transact_commit;
 pub(super) mod turns;
 pub(super) mod values;
 pub(super) mod work;

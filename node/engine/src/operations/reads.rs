@@ -16,7 +16,7 @@ use super::{
 use crate::{
     records::Slot,
     simulation::EventKind,
-    table::{Access, Engine, Item, Outcome, PrefetchTarget, ROUND, Shard, can_expire_fields},
+    table::{Access, Engine, Item, Now, Outcome, PrefetchTarget, ROUND, Shard, can_expire_fields},
 };
 
 /// The most expired fields of a hash that a replica leaves out of a read. It would repeat that work for every read, so it
@@ -54,6 +54,11 @@ impl Engine {
                 outcomes[at] = outcome.unwrap_or_else(Outcome::Failed);
             }
         }
+    }
+
+    /// Returns a number of milliseconds during which no transaction has written a key with one of these hashes (rule S10).
+    pub fn commit_age_ms<I: IntoIterator<Item = u64>>(&self, hashes: impl FnOnce() -> I, now: Now) -> u64 {
+        self.shared.recent_commits.age_ms(hashes, now.mono_ms)
     }
 
     /// Reads one key.
@@ -179,7 +184,7 @@ impl Engine {
         hit(context, shard.slots.get(at))
     }
 
-    /// Reads at a replica, which responds only if it knows that the key's last write is committed.
+    /// Reads at a replica, which responds only if it knows that the key's last write is committed, and the key has no intent.
     fn read_at_replica(
         &self,
         context: &RequestContext<'_>,
@@ -189,7 +194,8 @@ impl Engine {
     ) -> Result<Outcome, Fault> {
         let (now, info) = (context.now, context.info);
         let is_committed = shard.parts[part].uncommitted(info.key(), op.hash, op.key.as_bytes()).is_none();
-        if info.is_primary_only || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
+        let has_intent = shard.holds.intent(op.hash).is_some() && !FailPoint::ReplicasIgnoreIntents.is_set();
+        if info.is_primary_only || has_intent || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
             return Err(Fault::NotCommitted);
         }
         let is_shown = |at: &u32| match op.action {

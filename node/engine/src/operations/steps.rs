@@ -29,7 +29,10 @@ impl Stage<'_> {
         }
         let (version, found) = (Version::default(), self.staged.record.is_some());
         match step {
-            Step::Hold | Step::HoldAll | Step::Commit | Step::Release => Ok(Outcome::Miss),
+            Step::Hold => Ok(Outcome::Miss),
+            Step::HoldAll | Step::Commit | Step::Release | Step::Prepare(_) | Step::Decide { .. } | Step::Apply => {
+                Err(Fault::Malformed)
+            }
             Step::Name(names) => {
                 self.staged.add_names(*names);
                 Ok(Outcome::Miss)

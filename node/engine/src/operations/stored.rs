@@ -141,6 +141,19 @@ impl Engine {
         })
     }
 
+    /// Returns the change that a key's hold has staged, so that the node can check its row before it is prepared.
+    ///
+    /// # Errors
+    /// The key is not held, or its value cannot be read.
+    pub fn staged_under_hold(&self, write: KeyWrite<'_>, now: Now) -> Result<StagedChange, Fault> {
+        self.with_context(write.frame, now, |context| {
+            let staged = self.shard_of(write.op.hash).lock().holds.get(write.op.hash).map(|hold| hold.staged.clone());
+            let staged = staged.ok_or(Fault::HoldLost)?;
+            let mut change = StagedChange { staged, writes: Vec::new(), former_size: 0, plain: None };
+            self.describe_row(context.info, &mut change).map(|()| change)
+        })
+    }
+
     /// Builds the plain record for a change's row, with the strategy that it will have.
     fn describe_row(&self, info: &SpaceInfo, change: &mut StagedChange) -> Result<(), Fault> {
         let Some(Record { block, .. }) = change.staged.record.as_ref().filter(|_| change.staged.has_effect()) else {

@@ -29,6 +29,7 @@ impl Engine {
                 || self.shared.has_row_to_remove(info, hash)
                 || shard.find_current(info.number, hash, key).is_some_and(|at| shard.slots.get(at).block().has_row())
                 || shard.holds.get(hash).is_some_and(|hold| hold.staged.names_tiers())
+                || shard.holds.intent(hash).is_some_and(|intent| intent.names_tiers)
         };
         info.backend != Backend::Memory || (self.shared.has_tiers.load(Relaxed) && has_row())
     }

@@ -1,4 +1,4 @@
-//! The steps of transactions on several keys: acquiring a hold, staging reads and writes under it, and committing them.
+//! The steps of transactions on several keys: acquiring a hold, staging reads and writes under it, and releasing it.
 //!
 //! A step that stages a write also reserves its room, so that a commit is never refused for limits or quota. Decision 22 has the protocol.
 
@@ -6,13 +6,10 @@ use std::sync::Arc;
 
 use ringhold_model::{
     OpId, RouterId,
-    events::EventNames,
     wire::{Allotted, Fault, GRANT_MIN_MS, HOLD_MS, PointOp, Step},
 };
 
 use super::{
-    admission::WriteSource,
-    commit::ReadyToApply,
     context::{RequestContext, Waits},
     lookups::Lookups,
     room::Shortfall,
@@ -20,8 +17,7 @@ use super::{
 };
 use crate::{
     records::{Budget, Margin},
-    replica::OpResult,
-    table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
+    table::{Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
 };
 
 /// A step with the transaction that it belongs to.
@@ -41,34 +37,6 @@ impl TransactionStep<'_> {
 }
 
 impl Shard {
-    /// Returns what the commit of a hold's `staged` record applies, and the slot of the record that it replaces.
-    pub(super) fn to_commit(
-        &self,
-        context: &RequestContext<'_>,
-        op: &PointOp<'_>,
-        mut staged: Staged,
-        is_invalidated: bool,
-    ) -> (Staged, Option<u32>) {
-        let existing = self.held_record(context, op, &staged);
-        // A clear or an invalidation hit this key while it was held. The transaction counts as having run before that
-        // removal, so the record that it staged is deleted instead of stored.
-        if is_invalidated && staged.has_effect() && staged.record.is_some() {
-            staged.replace(None);
-            staged.names = EventNames::default();
-        }
-        if existing.is_none() && staged.base.is_some() {
-            let survives = matches!(staged.difference, Difference::Whole);
-            staged = if survives { Staged { base: None, ..staged } } else { Staged::of(None) };
-        }
-        (staged, existing)
-    }
-
-    /// Returns the slot of a held key's record. One that was staged counts even if it has expired since.
-    pub(super) fn held_record(&self, context: &RequestContext<'_>, op: &PointOp<'_>, staged: &Staged) -> Option<u32> {
-        let found = self.find_current(context.info.number, op.hash, op.key.as_bytes());
-        found.filter(|at| staged.base.is_some() || self.is_live(self.slots.get(*at), context.now.mono_ms))
-    }
-
     /// Renews all holds of a transaction. Fails at the first one that a [`Step::Hold`] could not renew either.
     fn renew_holds(&mut self, shared: &Shared, owner: (RouterId, u64), now_ms: u64) -> Result<(), Fault> {
         let is_closed = |hash| self.holds.is_closed(self.part_index(shared, hash), now_ms);
@@ -95,14 +63,9 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         match step.step {
-            Step::Commit => self.commit(context, op, step, waits),
-            Step::Release => {
-                let holds = &mut self.shard_of(op.hash).lock().holds;
-                if holds.get(op.hash).is_some_and(|hold| step.continues(hold, op)) {
-                    holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&self.shared.total));
-                }
-                Ok(Outcome::Miss)
-            }
+            Step::Commit | Step::Apply => self.commit(context, op, step, waits),
+            Step::Decide { resets, ranges } => self.store_decision(context, op, step, (*resets, ranges), waits),
+            Step::Release => self.release(context, op, step),
             Step::HoldAll => {
                 self.transact(context, op, TransactionStep { step: &Step::Hold, ..step }, waits)?;
                 let (owner, now_ms) = ((step.id.router, step.transaction), context.now.mono_ms);
@@ -114,6 +77,7 @@ impl Engine {
             // The first attempt may have been executed. Restarting the transaction is simpler than finding out, and
             // equally safe.
             _ if context.retry => Err(Fault::HoldLost),
+            Step::Prepare(anchor) => self.prepare_intent(context, op, step, *anchor, waits),
             _ => {
                 let mut lacking = None;
                 let result = self.with_room(context, op, |margin| {
@@ -129,6 +93,23 @@ impl Engine {
                 }
             }
         }
+    }
+
+    fn release(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        step: TransactionStep<'_>,
+    ) -> Result<Outcome, Fault> {
+        let shard = &mut *self.shard_of(op.hash).lock();
+        if shard.holds.get(op.hash).is_some_and(|hold| step.continues(hold, op)) {
+            shard.holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&self.shared.total));
+        }
+        if shard.holds.intent_of(op.hash, step.transaction).is_some_and(|intent| intent.n < step.id.n) {
+            context.check_serves(self, shard, op)?;
+            shard.remove_intent(&self.shared, context.transactions, (op.hash, step.transaction));
+        }
+        Ok(Outcome::Miss)
     }
 
     /// Returns `TransactionTooLarge` if the room that the transaction has already reserved, plus the given items and
@@ -259,58 +240,6 @@ impl Engine {
             Some(record) if shared.fences.covers(context.info.namespace, &record.block, now_ms) => Err(Fault::HoldLost),
             _ => Ok(staged),
         }
-    }
-
-    fn commit(
-        &self,
-        context: &RequestContext<'_>,
-        op: &PointOp<'_>,
-        step: TransactionStep<'_>,
-        waits: &mut Waits<'_>,
-    ) -> Result<Outcome, Fault> {
-        let (shared, id) = (&self.shared, step.id);
-        let shard = &mut *self.shard_of(op.hash).lock();
-        if let Some(known) = self.admit(context, shard, op, (id, WriteSource::Commit), Some(waits))? {
-            return Ok(known);
-        }
-        let part = shard.part_index(shared, op.hash);
-        let hold = shard.holds.get(op.hash).filter(|hold| step.continues(hold, op)).ok_or(Fault::HoldLost)?;
-        if hold.staged.has_effect() {
-            context.check_replicas(&shard.parts[part].range)?;
-        }
-        // The key has come to involve a backend since the node chose this path. The router's retry takes the other one.
-        if hold.staged.has_effect()
-            && self.has_backend_for(context.info, shard, op.hash, op.key.as_bytes())
-            && context.info.stores_structures
-        {
-            return Err(Fault::Busy);
-        }
-        let Hold { staged, reserved, is_invalidated, .. } = shard.holds.take(op.hash).ok_or(Fault::HoldLost)?;
-        let (staged, existing) = shard.to_commit(context, op, staged, is_invalidated);
-        let is_unchanged = existing.map(|at| shard.slots.get(at).block().version()) == staged.base;
-        let growth = self.staged_growth(shard, &staged, existing);
-        let pool = growth.pool(shard.space(shared, context.info));
-        match reserved {
-            Some(reserved) if is_unchanged && reserved.covers(pool, growth.items, growth.bytes) => {
-                reserved.release_but(&shared.total, growth.items, growth.bytes)
-            }
-            reserved => {
-                reserved.into_iter().for_each(|reserved| reserved.release_but(&shared.total, 0, 0));
-                if !is_unchanged || self.reserve(pool, growth.items, growth.bytes, Margin::None).is_err() {
-                    return Err(Fault::HoldLost);
-                }
-            }
-        }
-        let has_written = staged.has_effect();
-        if existing.is_none() && has_written {
-            // Removing an expired record uses up a version, so do it before reading the version for the result.
-            shard.free_hidden_record(shared, (context.info.number, op.hash), op.key.as_bytes(), context.now.mono_ms);
-        }
-        let next = shard.parts[part].range.next_version();
-        let version = if has_written { staged.record.as_ref().map(|_| next) } else { staged.base };
-        let ready = ReadyToApply { staged, existing, id, result: OpResult::Committed { version, has_written } };
-        self.apply_staged(context, shard, op, ready, waits).map_err(|_| Fault::HoldLost)?;
-        Ok(Outcome::Committed { version, has_written })
     }
 }
 

@@ -29,18 +29,20 @@ impl Engine {
             .live(&self.shared.total, hash, now.mono_ms)
             .map(|hold| hold.ends_at_ms.saturating_sub(now.mono_ms).max(1));
         let part = shard.part_index(&self.shared, hash);
-        let commit =
-            if left_ms.is_some() || (wants_hold && shard.holds.check_free(hash, Some(turn), now.mono_ms).is_err()) {
-                shard.holds.wait(hash, turn)
-            } else {
-                let part = &mut shard.parts[part];
-                part.uncommitted_transaction(hash).filter(|_| !wants_hold).and_then(|seq| {
-                    let mut tickets = Tickets::default();
-                    tickets.wait(&mut part.waiters, seq, 0);
-                    part.range.await_commit(seq);
-                    tickets.commit()
-                })
-            };
+        let commit = if left_ms.is_some()
+            || shard.holds.intent(hash).is_some()
+            || (wants_hold && shard.holds.check_free(hash, Some(turn), now.mono_ms).is_err())
+        {
+            shard.holds.wait(hash, turn)
+        } else {
+            let part = &mut shard.parts[part];
+            part.uncommitted_transaction(hash).filter(|_| !wants_hold).and_then(|seq| {
+                let mut tickets = Tickets::default();
+                tickets.wait(&mut part.waiters, seq, 0);
+                part.range.await_commit(seq);
+                tickets.commit()
+            })
+        };
         Queued { turn, wait: commit.map(|commit| (commit, left_ms.unwrap_or(TURN_MS))) }
     }
 

@@ -269,7 +269,8 @@ impl<E: Keyed> Range<E> {
         self.awaited = self.awaited.max(seq);
     }
 
-    fn uncommitted_entries(&self) -> impl DoubleEndedIterator<Item = &Entry<E>> {
+    /// Returns the effects that are not known to be committed, oldest first.
+    pub(crate) fn uncommitted_entries(&self) -> impl DoubleEndedIterator<Item = &Entry<E>> {
         self.tail.range(self.index_after(self.committed)..)
     }
 

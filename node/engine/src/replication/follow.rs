@@ -2,7 +2,11 @@
 
 use std::{cell::Cell, sync::atomic::Ordering::Relaxed};
 
-use ringhold_model::{RangeId, fail_point::FailPoint, key::range_of};
+use ringhold_model::{
+    RangeId,
+    fail_point::FailPoint,
+    key::{TRANSACTIONS_NAMESPACE, range_of},
+};
 
 use super::{
     fill::compare,
@@ -259,7 +263,11 @@ fn fit_run(
 /// Appends an effect that has been applied to the range's tail, and stores its operation's result and reply for retries
 /// (rule S4).
 pub(crate) fn append_to_history(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
-    if let Change::Remove { reason, .. } = entry.effect.change {
+    if entry.effect.namespace == TRANSACTIONS_NAMESPACE {
+        if entry.effect.is_of_intent() && matches!(entry.effect.change, Change::Remove { .. }) {
+            shared.recent_commits.note(entry.effect.hash, now.mono_ms);
+        }
+    } else if let Change::Remove { reason, .. } = entry.effect.change {
         shard.remember_replicated_removal((entry.effect.backend, entry.effect.hash), reason, now.mono_ms);
     }
     let (part, namespace) = (&mut shard.parts[part], entry.effect.namespace);

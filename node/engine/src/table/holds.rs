@@ -3,6 +3,8 @@
 //! Holds exist only in the memory of a range's primary, and end with its epoch. Waiting operations queue up per key. A
 //! hold is granted only to the head of the queue, so a stream of transactions starves neither other transactions nor
 //! plain operations.
+//!
+//! An [intent](super::intents) blocks its key like a hold, but at every replica, and until its record is removed (rule S8).
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -13,6 +15,7 @@ use std::{
 use ringhold_model::{RouterId, fail_point::FailPoint, wire::Fault};
 
 use super::{
+    intents::IntentHead,
     overwrites::ReservedOverwrite,
     quota::Allowance,
     range::{Commit, Tickets, Waiters, Wakeups},
@@ -20,8 +23,9 @@ use super::{
 };
 use crate::{policy::Pool, records::Budget};
 
-/// The most holds of one space in one shard, so that one namespace cannot use up the holds of another.
-const SPACE_HOLDS_MAX: usize = 4_096;
+/// The most holds of one space in one shard, so that one namespace cannot use up the holds of another. It is twice a shard's part of
+/// the largest transaction.
+const SPACE_HOLDS_MAX: usize = 32_768;
 
 /// The time that the head of a queue has to take a free key. After that, its router or connection is assumed to have
 /// stalled, and it loses its place.
@@ -30,7 +34,7 @@ pub(crate) const TURN_MS: u64 = 250;
 /// The holds of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct Holds {
-    /// The entries by key hash. Every entry has a hold or a waiter.
+    /// The entries by key hash. Every entry has a hold, an intent or a waiter.
     keys: BTreeMap<u64, Entry>,
     /// The number of holds of each space that has any.
     counts: BTreeMap<u16, usize>,
@@ -44,6 +48,7 @@ pub(crate) struct Holds {
 #[derive(Debug, Default)]
 struct Entry {
     hold: Option<Box<Hold>>,
+    intent: Option<IntentHead>,
     queue: VecDeque<Waiter>,
     /// The waiter at the head of the queue that has not taken the free key yet, and the time when another request first
     /// found it in the way. It loses its place [`TURN_MS`] after that time.
@@ -128,10 +133,14 @@ impl Drop for Waiter {
 }
 
 impl Entry {
+    const fn is_free(&self) -> bool {
+        self.hold.is_none() && self.intent.is_none()
+    }
+
     /// Wakes the waiters that can proceed if the key is free: all plain operations, and a transaction at the head of
     /// the queue.
     fn wake(&mut self) {
-        if self.hold.is_none() {
+        if self.is_free() {
             let mut wakeups = Wakeups::default();
             let runnable = self.queue.iter_mut().enumerate().filter(|(at, waiter)| *at == 0 || !waiter.wants_hold);
             runnable.for_each(|(_, waiter)| waiter.wake.lost(&mut wakeups));
@@ -141,10 +150,11 @@ impl Entry {
 }
 
 impl Holds {
-    /// Returns whether a key with this hash has a hold, even an expired one, or room for an overwrite.
+    /// Returns whether a key with this hash has a hold, even an expired one, an intent, or room for an overwrite.
     #[inline]
     pub(crate) fn has(&self, hash: u64) -> bool {
-        (!self.keys.is_empty() && self.get(hash).is_some()) || self.is_overwritten(hash)
+        (!self.keys.is_empty() && self.keys.get(&hash).is_some_and(|entry| !entry.is_free()))
+            || self.is_overwritten(hash)
     }
 
     /// Returns whether room is reserved for an overwrite of a key with this hash.
@@ -175,10 +185,35 @@ impl Holds {
         self.keys.get_mut(&hash)?.hold.as_deref_mut()
     }
 
+    #[inline]
+    pub(crate) fn intent(&self, hash: u64) -> Option<IntentHead> {
+        if self.keys.is_empty() { None } else { self.keys.get(&hash)?.intent }
+    }
+
+    /// Returns the intent on a key if it belongs to this transaction.
+    pub(crate) fn intent_of(&self, hash: u64, transaction: u64) -> Option<IntentHead> {
+        self.intent(hash).filter(|intent| intent.transaction == transaction)
+    }
+
+    /// Returns all intents with their key hashes.
+    pub(crate) fn intents(&self) -> impl Iterator<Item = (u64, IntentHead)> {
+        self.keys.iter().filter_map(|(hash, entry)| Some((*hash, entry.intent?)))
+    }
+
+    /// Notes that a key has got an intent, or has lost it.
+    pub(super) fn set_intent(&mut self, hash: u64, intent: Option<IntentHead>) {
+        self.keys.entry(hash).or_default().intent = intent;
+        if intent.is_none() {
+            self.wake_or_forget(hash);
+        }
+    }
+
     /// Returns whether a plain write of this key has to wait. An expired hold is discarded.
     #[inline]
     pub(crate) fn blocks(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
-        !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(|hold| hold.space == space)
+        !self.keys.is_empty()
+            && (self.live(total, hash, now_ms).is_some_and(|hold| hold.space == space)
+                || (self.intent(hash).is_some() && !FailPoint::WritesIgnoreIntents.is_set()))
     }
 
     /// Returns whether a plain read of this key has to wait.
@@ -193,7 +228,7 @@ impl Holds {
             let may_lose_fields = hold.staged.record.as_ref().is_some_and(|it| it.block.has_field_ttls());
             hold.space == space && (hold.staged.has_effect() || has_expired || may_lose_fields)
         };
-        !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(blocks)
+        !self.keys.is_empty() && (self.live(total, hash, now_ms).is_some_and(blocks) || self.intent(hash).is_some())
     }
 
     /// Returns the hold on a key. An expired hold is discarded instead.
@@ -221,16 +256,16 @@ impl Holds {
         }
         let Some(entry) = entry else { return Ok(()) };
         let head = entry.queue.front().map(|head| head.turn).filter(|head| Some(*head) != turn);
-        match (&entry.hold, head, entry.slow_head) {
-            (Some(_), ..) => return Err(Fault::Held),
-            (None, None, _) => return Ok(()),
-            (None, Some(head), Some((slow, since_ms))) if slow == head => {
+        match (entry.is_free(), head, entry.slow_head) {
+            (false, ..) => return Err(Fault::Held),
+            (true, None, _) => return Ok(()),
+            (true, Some(head), Some((slow, since_ms))) if slow == head => {
                 if now_ms >= since_ms + TURN_MS {
                     self.dequeue(hash, head);
                     return self.check_free(hash, turn, now_ms);
                 }
             }
-            (None, Some(head), _) => entry.slow_head = Some((head, now_ms)),
+            (true, Some(head), _) => entry.slow_head = Some((head, now_ms)),
         }
         Err(Fault::Held)
     }
@@ -311,7 +346,7 @@ impl Holds {
 
     fn wake_or_forget(&mut self, hash: u64) {
         match self.keys.get_mut(&hash) {
-            Some(Entry { hold: None, queue, .. }) if queue.is_empty() => _ = self.keys.remove(&hash),
+            Some(entry) if entry.is_free() && entry.queue.is_empty() => _ = self.keys.remove(&hash),
             Some(entry) => entry.wake(),
             None => {}
         }

@@ -3,6 +3,8 @@
 //! These functions create no effects. The caller orders the change through `order`, or has received it from the
 //! primary.
 
+use ringhold_model::key::TRANSACTIONS_NAMESPACE;
+
 use super::{
     jobs::relisting::Relisting,
     range::{record::Record, sums::Counted},
@@ -71,6 +73,9 @@ impl Shard {
         let counted = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
         let part = self.part_index(shared, hash);
         shared.register_row(info, hash, &block, has_row);
+        if info.namespace == TRANSACTIONS_NAMESPACE {
+            self.note_intent(shared, hash, &block);
+        }
         self.stubs.add(info.backend, &block);
         let at = self.slots.insert(hash, block);
         let space = self.space(shared, info);
@@ -114,6 +119,9 @@ impl Shard {
         let Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row } = incoming;
         let part = self.part_index(shared, hash);
         shared.register_row(info, hash, &block, has_row);
+        if info.namespace == TRANSACTIONS_NAMESPACE {
+            self.note_intent(shared, hash, &block);
+        }
         let old = self.slots.get(at).block();
         self.drop_other_row(shared, (info.number, hash), old, &block);
         if old.is_dirty() && !block.is_dirty() {
@@ -233,7 +241,7 @@ impl Shard {
         if let Some(prefixes) = &mut space.prefixes {
             prefixes.remove(self.slots.get(at), at);
         }
-        let is_cleared = generation != space.ordinal;
+        let (is_cleared, is_internal) = (generation != space.ordinal, space.namespace == TRANSACTIONS_NAMESPACE);
         if !is_cleared {
             space.tally.items -= 1;
             space.tally.bytes = space.tally.bytes.saturating_sub(counted.charge);
@@ -256,6 +264,9 @@ impl Shard {
             self.set_listed(shared, part_index, may_order, Relisting::Done);
         }
         let block = self.slots.remove(at).expect("a linked slot holds a block");
+        if is_internal {
+            self.note_intent_removal(hash, &block);
+        }
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };
         let charge = counted.charge;
         Unlinked { part: part_index, space: number, generation, has_changed_pool, is_cleared, hash, charge, record }

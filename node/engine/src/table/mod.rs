@@ -4,6 +4,7 @@
 //! - S2, E1, E2: every change at a primary becomes an effect, including expiries and evictions (`order`).
 //! - S5: a response waits until the effects that it depends on are committed (`range/commit`).
 //! - S6, O3: operations wait for held keys (`holds`), and fenced items cannot be held (`fences`).
+//! - S8, S10: an intent blocks its key at every replica (`intents`), which notes when it ends (`recent_commits`).
 //! - F1: a change reaches the change feed only after it is committed (`report`, `feed`).
 //!
 //! Records, eviction lists and indexes are protected by their shard's lock. The view is replaced atomically, and
@@ -40,6 +41,7 @@ pub(super) mod feed;
 pub(super) mod fences;
 pub(super) mod field_expiry;
 pub(super) mod holds;
+pub(super) mod intents;
 pub(super) mod invalidations;
 mod jobs;
 pub(super) mod kept_results;
@@ -59,6 +61,7 @@ pub(super) mod quota;
 pub(super) mod quota_usage;
 pub(super) mod range;
 pub(super) mod read_notes;
+mod recent_commits;
 pub(super) mod report;
 pub(super) mod rows;
 pub(super) mod sampling;
@@ -78,6 +81,7 @@ pub(crate) use self::{
     dictionaries::{CurrentDictionary, Dictionaries},
     field_expiry::can_expire_fields,
     holds::{Hold, Reservation, TURN_MS},
+    intents::{IntendedWrite, Intent, IntentHead},
     jobs::{
         adviser::AdviserState,
         relisting::*,

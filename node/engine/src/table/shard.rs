@@ -25,6 +25,7 @@ use super::{
     prefix_index::PrefixIndex,
     range::state::{RangeState, Ranges},
     read_notes::ReadNotes,
+    recent_commits::RecentCommits,
     space::{Space, SpaceInfo},
     stored_replies::StoredReplies,
 };
@@ -81,6 +82,7 @@ pub(crate) struct Shared {
     pub loads: Loads,
     pub stored_replies: StoredReplies,
     pub fences: Fences,
+    pub recent_commits: RecentCommits,
     pub invalidations: Invalidations,
     pub actors: Actors,
     pub sampler: Sampler,

@@ -10,7 +10,7 @@ use ringhold_model::{
     FeatureLevel, Generation, NamespaceId, NodeId,
     cluster::{ClusterState, RangeRecord, Reservation},
     config::{Backend, CacheConfig, Strategy},
-    key::{DEFAULT_NAMESPACE, OWN_NAMESPACE},
+    key::{DEFAULT_NAMESPACE, OWN_NAMESPACE, TRANSACTIONS_NAMESPACE},
 };
 
 use super::{
@@ -25,8 +25,9 @@ use crate::{
     records::Budget,
 };
 
-/// The most items per node in the cluster's internal namespace. They do not count towards the configured limits.
-const OWN_ITEMS_MAX: u64 = 100_000;
+/// The internal namespaces, each with its most items per node, or 0 for no limit. They do not count towards the configured limits.
+const INTERNAL_SPACES: [(NamespaceId, u64); 2] = [(OWN_NAMESPACE, 100_000), (TRANSACTIONS_NAMESPACE, 0)];
+
 /// One cluster state, prepared for use by operations. It is immutable and replaced atomically.
 #[derive(Debug)]
 pub(crate) struct View {
@@ -40,7 +41,7 @@ pub(crate) struct View {
     pub occupied: Occupied,
     /// Those of `pools` that are not idle. Any thread that finds it outdated replaces it.
     pub shortlist: ArcSwap<Shortlist>,
-    /// The pools that do not count towards the node's limits: those of external backends and of the internal namespace.
+    /// The pools that do not count towards the node's limits: those of external backends and of the internal namespaces.
     pub external: Vec<Arc<Pool>>,
     /// The namespaces with a reservation, sorted by pool number.
     pub reserved: Vec<Reserved>,
@@ -104,6 +105,11 @@ impl View {
     /// Returns the memory space of the namespace `default`, whose config sets the node's limits.
     pub(crate) fn default_space(&self) -> Option<&Arc<SpaceInfo>> {
         self.spaces.get(self.usual)
+    }
+
+    /// Returns the space of the [intents and decisions](super::intents), which every view of a formed cluster has.
+    pub(crate) fn transactions(&self) -> Option<&SpaceInfo> {
+        self.spaces.last().map(Arc::as_ref)
     }
 
     /// Returns the part of an amount that corresponds to the ranges that this node leads.
@@ -259,7 +265,7 @@ impl Registry {
                 view.spaces.push(info);
             }
         }
-        view.spaces.push(Arc::new(self.own_space(old, &mut view.external)));
+        view.spaces.extend(INTERNAL_SPACES.map(|it| Arc::new(self.internal_space(it, old, &mut view.external))));
         view.spaces.sort_unstable_by_key(|info| info.key());
         view.reserved.sort_unstable_by_key(|reserved| reserved.info.pool.number);
         let is_usual = |info: &Arc<SpaceInfo>| Some(info.namespace) == default && info.backend == Backend::Memory;
@@ -267,11 +273,14 @@ impl Registry {
         view
     }
 
-    /// Builds the space for the cluster's internal counters. It has its own pool, so that it takes no room from users'
-    /// items.
-    fn own_space(&mut self, old: &View, pools: &mut Vec<Arc<Pool>>) -> SpaceInfo {
-        let (namespace, backend) = (OWN_NAMESPACE, Backend::Memory);
-        let config = CacheConfig { max_items: OWN_ITEMS_MAX, max_memory: 0, ..CacheConfig::default() };
+    /// Builds the space of an internal namespace. It has its own pool, so that it takes no room from users' items.
+    fn internal_space(
+        &mut self,
+        (namespace, max_items): (NamespaceId, u64),
+        old: &View,
+        pools: &mut Vec<Arc<Pool>>,
+    ) -> SpaceInfo {
+        let (backend, config) = (Backend::Memory, CacheConfig { max_items, max_memory: 0, ..CacheConfig::default() });
         let known = old.space(namespace, backend);
         let pool = self.own_pool(known, false);
         pool.limit_by(&config);

@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use ringhold_model::{NamespaceId, key::OWN_NAMESPACE, wire::SpaceStats};
+use ringhold_model::{NamespaceId, key::is_internal, wire::SpaceStats};
 
 use crate::table::{Engine, Now, Shard, SpaceInfo};
 
@@ -42,7 +42,7 @@ impl Engine {
         let view = self.view.load();
         let is_wanted = |info: &&Arc<SpaceInfo>| match namespace {
             Some(wanted) => info.namespace == wanted,
-            None => info.namespace != OWN_NAMESPACE,
+            None => !is_internal(info.namespace),
         };
         let infos = view.spaces.iter().filter(is_wanted);
         let is_primary = |shard: &parking_lot::Mutex<Shard>| {

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     records::{PLACEHOLDER_TAG, Reason, Rows},
-    table::{Engine, INDEXED_RECORDS_MIN, Now, Shard, Shared},
+    table::{Engine, INDEXED_RECORDS_MIN, Intent, Now, Shard, Shared},
 };
 
 /// A step ends after about this many deletes, because its response waits until the replicas have applied them all.
@@ -146,6 +146,7 @@ impl Engine {
         let mut is_any_skipped = false;
         for sweep in sweeps {
             shard.holds.invalidate(space, &sweep.tags, |key| sweep.matches_key(key));
+            self.void_intents(shard, selected, sweep);
             let index = shard.space_at(space).map(|space| &space.tags);
             sweep.has_tagged =
                 index.is_some_and(|index| sweep.tags.iter().any(|tag| index.slots(tag, 0).next().is_some()));
@@ -155,6 +156,18 @@ impl Engine {
         }
         if is_any_skipped {
             selected.note_skipped(shard);
+        }
+    }
+
+    /// Turns the intents that would store a matching item into removals. Unlike the mark on a hold, that survives a failover.
+    fn void_intents(&self, shard: &mut Shard, selected: &Selected<'_>, sweep: &Sweep<'_>) {
+        let matches = |intent: &Intent<'_>| {
+            (intent.namespace, intent.backend) == selected.info.key()
+                && (sweep.matches_key(intent.key) || intent.tags.iter().any(|tag| sweep.tags.contains(tag)))
+        };
+        for hash in shard.holds.intents().map(|(hash, _)| hash).collect::<Vec<_>>() {
+            let view = self.view.load();
+            view.transactions().into_iter().for_each(|space| shard.void_intent(&self.shared, (space, hash), matches));
         }
     }
 

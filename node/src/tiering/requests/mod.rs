@@ -9,7 +9,7 @@
 //! and reconciles the two.
 //!
 //! Reading order: this file → `plan`, `checks` (where a value is stored) → `write` (set and delete) → `fate` → `change`,
-//! `commit`, `sharing` (all other writes) → `durability` → `memory_ack` → `read` → `rows` → `page` (scans) → `load`
+//! `commit`, `sharing` (all other writes) → `prepare` → `durability` → `memory_ack` → `read` → `rows` → `page` (scans) → `load`
 //! (reloading cached values) → `local` → `index_rebuild` → `due_fields`.
 
 use std::{
@@ -40,6 +40,7 @@ mod local;
 mod memory_ack;
 mod page;
 mod plan;
+mod prepare;
 mod read;
 mod rows;
 mod sharing;
@@ -86,6 +87,8 @@ enum Route {
     Write(WritePath),
     /// Any other write that involves a backend, or a transaction's first step on such a key.
     Change,
+    /// The step that prepares a transaction's write to such a key.
+    Prepare,
     /// An operation that the engine executes by itself.
     Memory,
 }
@@ -93,7 +96,7 @@ enum Route {
 /// Returns whether the action applies a write, as opposed to reading a key or staging a write under a hold.
 pub(crate) fn is_write(action: &Action<'_>) -> bool {
     match action {
-        Action::Transact { step, .. } => matches!(**step, Step::Commit),
+        Action::Transact { step, .. } => step.is_commit(),
         Action::Claim { .. } => false,
         action => !action.is_read(),
     }
@@ -205,6 +208,7 @@ impl Serving<'_> {
             let done = match blocked.get(&first.hash) {
                 Some(fault) => vec![Outcome::Failed(fault.clone())],
                 None if route == Route::Read => self.read(part).await,
+                None if route == Route::Prepare => self.prepare(part).await,
                 None => self.write_in_turn(part, route, decline_at).await,
             };
             blocked.extend(part.iter().zip(&done).filter_map(|(op, outcome)| Some((op.hash, fault_behind(outcome)?))));
@@ -236,6 +240,7 @@ impl Serving<'_> {
                 Route::Change
             }
             Action::Touch { .. } | Action::Edit { .. } | Action::Run { .. } if is_stored(None) => Route::Change,
+            Action::Transact { step, .. } if matches!(**step, Step::Prepare(_)) && is_stored(None) => Route::Prepare,
             Action::Transact { .. } => Route::Memory,
             action if is_write(action) => Route::Memory,
             _ => Route::Read,

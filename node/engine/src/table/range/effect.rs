@@ -93,9 +93,9 @@ impl Effect {
         self
     }
 
-    /// Returns whether the effect commits a multi-key transaction.
-    pub(crate) const fn is_of_transaction(&self) -> bool {
-        matches!(self.op, Some(OpRecord { result: OpResult::Committed { .. }, .. }))
+    /// Returns whether the effect prepares, decides or commits a multi-key transaction.
+    pub(crate) fn is_of_transaction(&self) -> bool {
+        matches!(self.op, Some(OpRecord { result: OpResult::Committed { .. }, .. })) || self.is_of_intent()
     }
 
     /// Returns the key that the effect changes.

@@ -27,6 +27,7 @@ mod fills;
 mod fresh;
 mod heal;
 mod history;
+mod intents;
 mod laggards;
 mod large;
 mod leases;
