@@ -37,7 +37,7 @@ const GROUP_SIZES: [usize; 8] = [1, 1, 1, 1, 3, 3, 4, 6];
 struct Group {
     /// For each key, the values that acknowledged transactions returned.
     returned: Vec<BTreeSet<u64>>,
-    /// The errors of transactions that may have been applied, wholly or in part.
+    /// The errors of transactions that may have been applied.
     unknown: Vec<String>,
     /// The errors of transactions that were not applied.
     refused: Vec<String>,
@@ -76,12 +76,12 @@ async fn planned_changes_fail_no_transaction_and_show_no_part_of_one() {
     }
     clients.progress(20).await;
     for (number, group) in clients.finish(&ground).await.iter().enumerate() {
-        assert_eq!((&group.unknown, &group.refused, group.saw_a_part), (&vec![], &vec![], 0), "group {number}");
+        assert_eq!((&group.unknown, &group.refused), (&vec![], &vec![]), "group {number}");
     }
 }
 
 #[tokio::test]
-async fn through_kills_and_pauses_each_key_gets_all_of_a_transaction_or_nothing() {
+async fn through_kills_and_pauses_a_transaction_is_applied_entirely_or_not_at_all() {
     let mut ground = Ground::start(PLAN).await;
     let clients = Clients::start(&ground);
     for node in (0..PLAN.nodes).cycle().take(sized(1, 9)) {
@@ -158,7 +158,8 @@ impl Clients {
                 assert!((known..=known + unknown).contains(&(value / 2)), "group {number}: {:?}", group.unknown);
                 assert!(returned.last().is_some_and(|largest| largest <= value));
             }
-            assert!(unknown > 0 || group.saw_a_part == 0, "group {number} was applied in part, and no client was told");
+            assert!(values.iter().all(|value| *value == values[0]), "group {number} was applied in part: {values:?}");
+            assert_eq!(group.saw_a_part, 0, "group {number} was seen in part");
         }
         groups
     }

@@ -31,6 +31,7 @@ mod bulk;
 mod capacity;
 mod changes;
 mod cluster;
+mod commit_age;
 mod dispatch;
 mod operations;
 mod other_backends;
@@ -49,6 +50,7 @@ pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint,
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 pub use cluster::poll_state;
 #[cfg(any(test, feature = "mock-cluster"))]
+pub use commit_age::CommitAge;
 pub use dispatch::mock_cluster;
 pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use ringhold_model::wire::{Action, PointOptions};
 
 use super::{
+    commit_age::CommitAge,
     operations::{Operations, Subject},
     other_backends::OtherBackends,
 };
@@ -23,6 +24,8 @@ pub struct Request<'a> {
     /// The place for the other backends that may hold the keys. A request that has one reaches only its own backend, and
     /// leaves the others to its owner.
     pub(super) other_backends: Option<&'a OtherBackends>,
+    /// The place for the time since a transaction last wrote one of the keys.
+    pub(super) commit_age: Option<&'a CommitAge>,
 }
 
 /// Decides by its index and key whether an operation is selected.
@@ -57,7 +60,16 @@ impl<'a> Request<'a> {
     #[inline]
     pub const fn with_options(ops: &'a dyn Operations, options: PointOptions) -> Self {
         let when_held = WhenHeld::Wait;
-        Self { ops, selection: None, options, when_held, is_paid: false, is_counted: false, other_backends: None }
+        Self {
+            ops,
+            selection: None,
+            options,
+            when_held,
+            is_paid: false,
+            is_counted: false,
+            other_backends: None,
+            commit_age: None,
+        }
     }
 
     /// Creates the request of a Redis pipeline. Each operation is a command of its own, so a quota may admit some and reject
@@ -81,6 +93,12 @@ impl<'a> Request<'a> {
     #[must_use]
     pub const fn paid_if(self, is_paid: bool) -> Self {
         Self { is_paid, ..self }
+    }
+
+    /// Has the responses say when transactions last wrote the keys, if there is a place for that.
+    #[must_use]
+    pub const fn noting_age(self, commit_age: Option<&'a CommitAge>) -> Self {
+        Self { commit_age, ..self }
     }
 
     /// Keeps the reads from counting as accesses if an earlier request has counted them.

@@ -1,6 +1,6 @@
-//! Remembers the namespaces in which the router has recently seen transactions.
+//! Remembers the namespaces in which the router has recently seen transactions without intents.
 //!
-//! Replicas do not know about holds, so a read from a replica can see part of a transaction. In these namespaces a read
+//! Below [`ATOMIC_COMMITS`](ringhold_model::FeatureLevel::ATOMIC_COMMITS), replicas know nothing of transactions, so a read from a replica can see part of a transaction. In these namespaces a read
 //! is therefore hedged only when the primary has stalled, instead of after a few milliseconds.
 
 use std::{

@@ -87,13 +87,14 @@ impl Batch<'_> {
         let method = match options {
             _ if waits && view.state.level < FeatureLevel::WAITS_OPTION => Method::PointWait,
             _ if self.request.other_backends.is_some() => Method::PointAndBackends,
+            _ if self.request.commit_age.is_some() => Method::PointAndAge,
             0 => Method::Point,
             _ => Method::PointWith,
         };
         let mut is_new = true;
         let times = (deadline, Some(slow_at));
         let call = connection.data.start((method, Some(queueing)), times, |out, splices| {
-            if matches!(method, Method::PointWith | Method::PointAndBackends) {
+            if method.has_point_options() {
                 out.push(options);
             }
             head.write(out);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ringhold_model::{NamespaceId, RouterId};
+use ringhold_model::{FeatureLevel, NamespaceId, RouterId};
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
@@ -85,6 +85,13 @@ impl Dispatcher {
             true if self.view.recent_holds.has(namespace) => STALLED_AFTER,
             true => self.latencies(operations).hedge_delay(),
             false => VIEW_CHECK_AFTER,
+        }
+    }
+
+    /// Notes that transactions use a namespace, if its replicas could show a part of one.
+    pub(in crate::cache) fn note_holds(&self, namespace: NamespaceId) {
+        if self.view.load().state.level < FeatureLevel::ATOMIC_COMMITS {
+            self.view.recent_holds.note(namespace);
         }
     }
 

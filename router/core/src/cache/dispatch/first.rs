@@ -207,7 +207,7 @@ impl FirstAttempt {
                     if bytes >= SHARED_BYTES_MIN && self.routes.len() == 1 && usage::has_room(bytes) {
                         batch.request.share_response(response.frame());
                     }
-                    response.note_other_backends(sub_batch.operations, batch.request);
+                    response.note_trailer(sub_batch.operations, batch.request);
                     batch.dispatcher.note_response(
                         &sent.connection,
                         sub_batch.operations,

@@ -127,7 +127,7 @@ struct Actor {
 impl Service for Actor {
     fn call(&self, call: Call<'_>) -> Handled {
         let asked = match call.method {
-            Method::PointWith | Method::PointAndBackends => Asked {
+            method if method.has_point_options() => Asked {
                 method: Method::Point,
                 body: call.body.slice(1..),
                 options: PointOptions::from_byte(call.body[0]),

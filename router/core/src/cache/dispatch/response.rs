@@ -34,9 +34,12 @@ impl Response {
         &self.frame
     }
 
-    /// Passes on the other backends that follow the remaining `results`, if `request` wants them.
+    /// Passes on what follows the remaining `results`, if `request` has asked for it.
     #[inline]
-    pub(super) fn note_other_backends(&self, results: usize, request: &Request<'_>) {
+    pub(super) fn note_trailer(&self, results: usize, request: &Request<'_>) {
+        if let Some(age) = request.commit_age {
+            age.note(self.frame.last_chunk().copied().map_or(0, u32::from_le_bytes));
+        }
         let Some(others) = request.other_backends else { return };
         let skip = |rest, _| PointResult::read(rest).ok().map(|(_, rest)| rest);
         let trailer = (0..results).try_fold(&self.frame[self.at..], skip).filter(|trailer| !trailer.is_empty());

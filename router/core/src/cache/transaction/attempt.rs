@@ -25,11 +25,13 @@ use crate::{
 /// The minimum and maximum backoff before a transaction is retried.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
-/// The number of attempts on more than [`ISOLATED_KEYS_MAX`] keys that may lose their holds before a script gives up
-/// isolation. Nodes limit the number of holds, and stop renewing them before a clear or a handover.
+/// The number of attempts on more than [`ISOLATED_KEYS_MAX`] keys that get a new deadline after they have lost their holds. Nodes
+/// stop renewing holds before a clear or a handover.
 const WIDE_ATTEMPTS_MAX: u8 = 2;
+/// The most keys of one transaction. Their holds fit into a single node.
+const KEYS_MAX: usize = 1 << 20;
 
-/// Whether a transaction may run where the nodes cannot isolate it.
+/// Whether a transaction may run where the nodes cannot isolate it, which happens only during an upgrade.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
     /// Without isolation the transaction is rejected, with [`Fault::Unsupported`] and the reason.
@@ -79,6 +81,7 @@ pub struct Transaction<'a> {
     pub(super) is_write: bool,
     /// Whether the transaction has a command that only the primary may serve.
     pub(super) needs_primary: bool,
+    pub(super) counts_accesses: bool,
     isolation: Isolation,
     /// The backend of all keys, or `None` for the default one.
     pub(super) backend: Option<Backend>,
@@ -98,7 +101,8 @@ pub struct Transaction<'a> {
     pub(super) written_bytes: usize,
     pub(super) conditional: Conditional,
     pub(super) stepwise: Stepwise,
-    /// The number of further attempts that may hold more than [`ISOLATED_KEYS_MAX`] keys.
+    /// The number of further attempts on more than [`ISOLATED_KEYS_MAX`] keys that get a new deadline. During an upgrade, the
+    /// transaction gives up its holds when none is left.
     wide_attempts: u8,
     /// The time and random seed that the first command sees. They are the same in every attempt, so that a rerun makes
     /// the same choices.
@@ -123,6 +127,7 @@ impl<'a> Transaction<'a> {
             terms,
             is_write,
             needs_primary: false,
+            counts_accesses: true,
             isolation,
             backend: None,
             keys: Keys::default(),
@@ -136,7 +141,7 @@ impl<'a> Transaction<'a> {
             written_bytes: 0,
             conditional: Conditional::default(),
             stepwise: Stepwise::default(),
-            wide_attempts: 0,
+            wide_attempts: if cache.commits_atomically() { WIDE_ATTEMPTS_MAX } else { 0 },
             first_environment: environment,
             environment,
             extra_round_trips: (0, 0),
@@ -149,8 +154,13 @@ impl<'a> Transaction<'a> {
         self.backend = Some(backend);
     }
 
-    /// Lets the transaction hold more than [`ISOLATED_KEYS_MAX`] keys. A long script needs that to finish beside other
-    /// writers, because without holds it starts again whenever one of them changes a key that it has read.
+    /// Keeps the transaction's reads from counting as accesses, because they repeat some that have been counted.
+    pub const fn omit_accesses(&mut self) {
+        self.counts_accesses = false;
+    }
+
+    /// Lets the transaction hold more than [`ISOLATED_KEYS_MAX`] keys even during an upgrade. A long script needs that to finish
+    /// beside other writers, because without holds it starts again whenever one of them changes a key that it has read.
     pub fn allow_any_number_of_holds(&mut self) {
         self.wide_attempts = WIDE_ATTEMPTS_MAX;
     }
@@ -170,10 +180,16 @@ impl<'a> Transaction<'a> {
     /// and the next attempt acquires all keys from the start.
     ///
     /// # Errors
-    /// The key is outside the caller's patterns, or the router lacks the memory for so many keys.
+    /// The key is outside the caller's patterns, or the transaction has too many keys for its limit or the router's memory.
     pub fn declare(&mut self, namespace: &str, key: &str) -> Result<KeyIndex, Failure> {
         self.terms.caller.check_key(key)?;
         let key = self.keys.add(namespace, key);
+        if self.keys.all.len() > KEYS_MAX {
+            let text = format!(
+                "a transaction may use at most {KEYS_MAX} keys; split it, or send its commands as a plain pipeline"
+            );
+            return Err(Failure::refused(Fault::Unsupported(text)));
+        }
         if self.keys.all.len() > ISOLATED_KEYS_MAX {
             self.reserve_memory()?;
         }
@@ -205,7 +221,7 @@ impl<'a> Transaction<'a> {
     /// Applies all writes of this attempt.
     ///
     /// # Errors
-    /// The attempt has ended. The failure reports whether some writes may have been applied.
+    /// The attempt has ended. The failure reports whether the transaction may have been applied.
     pub async fn commit(&mut self) -> Result<(), Abort> {
         self.end_dry_run()?;
         self.prepare().await?;
@@ -239,7 +255,10 @@ impl<'a> Transaction<'a> {
         }
         (self.resolved, self.written_bytes, self.environment) = (0, 0, self.first_environment);
         (self.extra_round_trips.0, self.conditional.are_watched_checked) = (0, self.conditional.has_written());
-        self.keys.all.iter_mut().for_each(|key| (key.wave, key.is_guessed, key.is_removed) = (0, false, false));
+        self.keys
+            .all
+            .iter_mut()
+            .for_each(|key| (key.wave, key.is_guessed, key.is_removed, key.is_changed) = (0, false, false, false));
         self.stepwise.restart(self.keys.all.len());
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.reset(|key| self.is_pinned(key));
@@ -274,7 +293,9 @@ impl<'a> Transaction<'a> {
         let (failure, attempts) = match abort {
             Abort::Retry(failure) if failure.reason == Reason::Refused(Fault::HoldLost) => (failure, 1),
             // Without holds the writes are applied one by one, so they need not fit into memory together.
-            Abort::Failed(failure @ Failure { reason: Reason::Refused(Fault::TransactionTooLarge { .. }), .. }) => {
+            Abort::Failed(failure @ Failure { reason: Reason::Refused(Fault::TransactionTooLarge { .. }), .. })
+                if !self.cache.commits_atomically() =>
+            {
                 (failure, self.wide_attempts)
             }
             other => return other,
@@ -300,8 +321,15 @@ impl<'a> Transaction<'a> {
         self.promise_keys();
         cache.confirm(self.terms.caller).map_err(Abort::Failed)?;
         let was_isolated = self.method != Method::Conditional && !self.holds.is_empty();
-        if self.keys.all.len() > ISOLATED_KEYS_MAX && self.wide_attempts == 0 && self.method != Method::Conditional {
-            self.give_up_isolation(&format!("it has more than {ISOLATED_KEYS_MAX} keys"))?;
+        let is_too_wide = self.keys.all.len() > ISOLATED_KEYS_MAX && self.wide_attempts == 0;
+        if is_too_wide && self.method != Method::Conditional {
+            // A router that has just started learns the feature level with its first view.
+            cache.find_namespace(&self.keys.namespaces[0].name, deadline).await.map_err(Abort::Failed)?;
+            if !cache.commits_atomically() {
+                self.give_up_isolation(&format!(
+                    "it has more than {ISOLATED_KEYS_MAX} keys, and not all nodes have been upgraded"
+                ))?;
+            }
         }
         while self.resolved < self.keys.namespaces.len() {
             let name = self.keys.namespaces[self.resolved].name.clone();

@@ -48,19 +48,20 @@ impl Fetch {
 
     /// Returns the read steps that perform this fetch on a held key. The first step returns the owner's clock, from
     /// which the router computes the record's exact expiry time.
-    pub(super) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
+    pub(super) fn steps(&self, counts_access: bool) -> impl Iterator<Item = Step<'_>> {
         let content = match &self.need {
             Need::Meta => self.is_access.then_some(Some(Pick::Count)),
             Need::Value => Some(None),
             Need::Members(pick) => Some(decode(pick).ok()),
         };
         let clock = Step::Read { pick: Some(Pick::Nothing), is_access: false };
-        std::iter::once(clock).chain(content.map(|pick| Step::Read { pick, is_access: self.is_access }))
+        std::iter::once(clock)
+            .chain(content.map(|pick| Step::Read { pick, is_access: self.is_access && counts_access }))
     }
 
     /// Returns the fetch as ordinary operations, for a transaction without holds.
     pub(super) fn actions(&self) -> impl Iterator<Item = Action<'_>> {
-        self.steps().map(|step| match step {
+        self.steps(true).map(|step| match step {
             Step::Read { pick: Some(pick), .. } => Action::Pick(pick),
             _ if self.is_access => Action::Get,
             _ => Action::Peek,

@@ -1,4 +1,4 @@
-//! Transactions without holds: each key gets one write, on the condition that it still has the version that the
+//! Transactions without holds, below [`ATOMIC_COMMITS`](ringhold_model::FeatureLevel::ATOMIC_COMMITS): each key gets one write, on the condition that it still has the version that the
 //! commands have read.
 //!
 //! After a conflict the commands run again, although some keys may already be written. For those keys the buffer keeps

@@ -23,6 +23,22 @@ impl Cache {
                     && !is_in_tiers(view.namespace(namespace).unwrap_or_default())))
     }
 
+    /// Returns whether transactions of any size are applied entirely or not at all. During an upgrade they are not.
+    pub fn commits_atomically(&self) -> bool {
+        self.dispatcher.view.load().state.level >= FeatureLevel::ATOMIC_COMMITS
+    }
+
+    /// Runs a command again under holds, because its plain reads [may be torn](crate::cache::CommitAge). Those have been charged and
+    /// counted.
+    ///
+    /// # Errors
+    /// As for [`Cache::execute`].
+    pub async fn read_again(&self, terms: Terms<'_>, command: Command<'_>, reply: &mut Reply) -> Result<(), Failure> {
+        let mut transaction = Transaction::new(self, terms, false, Isolation::WherePossible);
+        transaction.omit_accesses();
+        transaction.retry(RunAndCommit { commands: &[command], reply }).await.map_err(Abort::into_failure)
+    }
+
     /// Runs commands as one transaction, and appends a reply for each. Returns `false`, without writing anything, if a
     /// watched key has changed.
     ///
@@ -39,7 +55,7 @@ impl Cache {
     }
 
     /// Like [`Cache::execute`], for `MULTI` and `EXEC`. Their reads go to the primary whatever the namespace's
-    /// `read_from` is, because only the primary knows about other transactions.
+    /// `read_from` is, because only the primary knows about the holds of other transactions.
     ///
     /// # Errors
     /// As for [`Cache::execute`].

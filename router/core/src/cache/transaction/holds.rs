@@ -91,7 +91,9 @@ impl Holds {
 
 impl Transaction<'_> {
     /// Executes steps at the owners of declared keys, in order for each key, and returns their outcomes. Nothing is
-    /// visible before the commit. This needs [`Isolation::Required`](super::Isolation::Required). A read fails with
+    /// visible before the commit. Below
+    /// [`Cache::commits_atomically`](crate::cache::Cache::commits_atomically), this needs
+    /// [`Isolation::Required`](super::Isolation::Required). A read fails with
     /// [`Fault::ReplyFull`] if it does not fit into the response; every other failure aborts the attempt.
     ///
     /// # Errors
@@ -193,7 +195,7 @@ impl Transaction<'_> {
             return Vec::new();
         }
         let ids = self.keys.namespaces.iter().filter_map(|namespace| namespace.id);
-        ids.for_each(|id| self.cache.dispatcher.view.recent_holds.note(id));
+        ids.for_each(|id| self.cache.dispatcher.note_holds(id));
         let view = self.cache.dispatcher.view.load();
         let new = self.keys.indices().skip(self.holds.acquired);
         let mut missing: Vec<_> = new.filter(|key| self.keys.namespace_id(*key).is_some()).collect();
@@ -280,7 +282,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Returns the keys and the step that renew all holds. A script with very many holds sends one step to each node.
+    /// Returns the keys and the step that renew all holds. A transaction with very many holds sends one step to each node.
     fn renewals(&self) -> Result<(Vec<KeyIndex>, Step<'static>), Abort> {
         if self.keys.all.len() <= ISOLATED_KEYS_MAX {
             return Ok((self.holds.keys.keys().copied().collect(), Step::Hold));
@@ -344,10 +346,11 @@ pub(super) fn failure_of(outcome: OwnedOutcome) -> Failure {
 fn checked(ops: &[Op<'_>], outcomes: Vec<OwnedOutcome>) -> Result<Vec<OwnedOutcome>, Abort> {
     for ((_, action), outcome) in ops.iter().zip(&outcomes) {
         let OwnedOutcome::Failed(Failure { reason, applied }) = outcome else { continue };
-        let is_read = matches!(action, Action::Transact { step, .. } if matches!(**step, Step::Read { .. }));
+        let is_repeated =
+            matches!(action, Action::Transact { step, .. } if matches!(**step, Step::Read { .. } | Step::Prepare(_)));
         let is_transient = match reason {
             Reason::Refused(Fault::Held) => continue,
-            Reason::Refused(Fault::ReplyFull { .. }) if is_read => continue,
+            Reason::Refused(Fault::ReplyFull { .. }) if is_repeated => continue,
             Reason::Refused(fault) => fault.is_declined() || matches!(fault, Fault::HoldLost | Fault::UnknownNamespace),
             _ => *applied == Applied::Unknown,
         };

@@ -6,8 +6,8 @@ use ringhold_model::NamespaceId;
 
 use crate::cache::OtherBackends;
 
-/// The maximum number of keys in a transaction that is sure to be isolated. A larger one is atomic only for each single
-/// key, except that a script tries to hold all its keys first.
+/// The number of keys above which a transaction is wide: it works in small batches, and counts the memory of each key. During an
+/// upgrade it is then atomic only for each single key, except that a script tries to hold all its keys first.
 pub const ISOLATED_KEYS_MAX: usize = 1_000;
 
 /// Identifies a key within its transaction.
@@ -38,7 +38,7 @@ pub(super) struct Key {
     /// The index of the key's namespace.
     pub(super) namespace: usize,
     pub(super) text: Box<str>,
-    /// The number of the key's commit wave (a group of keys that are committed together). Waves are committed one after
+    /// The number of the key's commit wave (a group of keys that are committed together, if there are no intents). Waves are committed one after
     /// another, starting at 0. A command such as `RENAME` puts its source key in a later wave than its destination.
     pub(super) wave: u8,
     /// The number of stepwise commands that have used the key, over all attempts.
@@ -49,6 +49,8 @@ pub(super) struct Key {
     pub(super) is_guessed: bool,
     /// Whether this attempt deletes the key from all backends.
     pub(super) is_removed: bool,
+    /// Whether a command of this attempt may have written the key.
+    pub(super) is_changed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +88,7 @@ impl Keys {
                 is_buffered: false,
                 is_guessed: false,
                 is_removed: false,
+                is_changed: false,
             });
             key
         })

@@ -4,22 +4,24 @@
 //! execute ── one key ──▶ program at the owner
 //!    │                        │ declined
 //!    ▼                        ▼
-//! Transaction ── holds: acquire ▶ stage ▶ confirm ▶ commit  up to 1,000 keys or a script
-//!             └─ conditional writes, one for each key       everything else
+//! Transaction: acquire ▶ stage ▶ prepare ▶ confirm ▶ decide ▶ apply
 //! ```
 //!
-//! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
-//! `attempt`, `keys` → `runner`, `stepwise` → `holds`, `commit`, `conditional`, `removals` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
+//! Decisions 22 and 63 explain the protocol, and rules S6 to S9 apply. Reading order: `command` → `execute` → `retry` → `attempt`,
+//! `keys` → `runner`, `stepwise`, `listing` → `holds`, `commit`, `removals` → `buffer`, `entry`, `write` → `size`, `memory`, `send`.
+//! `commit_per_key` and `conditional` serve only while nodes of release 0.6.0 remain.
 
 mod attempt;
 mod buffer;
 mod command;
 mod commit;
+mod commit_per_key;
 mod conditional;
 mod entry;
 mod execute;
 mod holds;
 mod keys;
+mod listing;
 mod memory;
 mod removals;
 mod retry;

@@ -204,6 +204,7 @@ impl Transaction<'_> {
         for (namespace, key) in command.keys() {
             let key = self.declare(namespace, &key_text(key))?;
             keys.push(key);
+            self.keys.all[key.0].is_changed |= command.spec.is_write();
             if is_removal {
                 self.note_removal(key);
             }
@@ -307,7 +308,7 @@ impl Transaction<'_> {
             Work::Write(write) => (*key, write.step(tags)),
             Work::Name(names) => (*key, Step::Name(*names)),
         });
-        let reads = fetches.iter().flat_map(|fetch| fetch.steps().map(|step| (fetch.key, step)));
+        let reads = fetches.iter().flat_map(|fetch| fetch.steps(self.counts_accesses).map(|step| (fetch.key, step)));
         let mut outcomes = self.stage(&staged.chain(reads).collect::<Vec<_>>()).await?;
         let fetched = outcomes.split_off(work.len());
         let malformed = || Abort::Failed(Failure::refused(Fault::Malformed));
@@ -334,7 +335,7 @@ impl Transaction<'_> {
     fn absorb(&mut self, fetches: &[Fetch], outcomes: Vec<OwnedOutcome>) -> Result<(), Abort> {
         let (mut outcomes, mut full) = (outcomes.into_iter(), Vec::new());
         for fetch in fetches {
-            let own: Vec<_> = outcomes.by_ref().take(fetch.steps().count()).collect();
+            let own: Vec<_> = outcomes.by_ref().take(fetch.steps(true).count()).collect();
             match Fetched::of(fetch.need.clone(), own) {
                 Ok(fetched) => {
                     let own_strategy = self.default_strategy(fetch.key);

@@ -69,6 +69,12 @@ impl Stepwise {
         (self.steps, self.dry_run_end, self.has_prefetched) = (0, None, false);
     }
 
+    /// Lets a dry run go on for as many further keys as a listing of this size can name.
+    pub(super) fn note_listing(&mut self, reply_bytes: usize) {
+        self.reply_bytes += reply_bytes;
+        self.dry_run_end.iter_mut().for_each(|end| *end += reply_bytes / ELEMENT_BYTES_MIN);
+    }
+
     /// Counts a command that is the first to use a key. A dry run repeats all the work on the known keys, so it has to
     /// be worth more the more of them there are.
     fn note_first_use(&mut self, keys: usize) {
@@ -241,11 +247,15 @@ impl Transaction<'_> {
         }
         let bytes =
             self.buffer.record(key).map(|it| it.meta.size + it.metadata.as_ref().map_or(0, |it| it.len() as u64));
+        self.forget_unbuffered(key);
+        Ok(bytes)
+    }
+
+    /// Drops what has been fetched of a key whose next command runs at its owner, which would make that stale.
+    pub(super) fn forget_unbuffered(&mut self, key: KeyIndex) {
         if self.method == Method::AtOwners && !self.keys.get(key).is_buffered {
-            // The key's next command runs at its owner, which would make this entry stale.
             self.buffer.take(key);
         }
-        Ok(bytes)
     }
 }
 

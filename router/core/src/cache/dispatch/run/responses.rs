@@ -68,7 +68,7 @@ impl RetryLoop<'_> {
 
     /// Settles the operations that the node executed, and returns the others with their faults.
     fn take_results(&mut self, flight: &Flight, mut response: Response) -> Result<Vec<(usize, Fault)>, CallError> {
-        response.note_other_backends(flight.at.len(), self.batch.request);
+        response.note_trailer(flight.at.len(), self.batch.request);
         let mut results = flight.at.iter().map(|_| response.take()).collect::<Result<Vec<_>, _>>()?;
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
@@ -196,7 +196,7 @@ impl RetryLoop<'_> {
         );
         match verdict.next {
             Next::Held if !was_held => {
-                self.batch.dispatcher.view.recent_holds.note(self.batch.scope.namespace);
+                self.batch.dispatcher.note_holds(self.batch.scope.namespace);
                 self.make_ready(at);
             }
             Next::NewerView(index) if index > self.view.index() => {

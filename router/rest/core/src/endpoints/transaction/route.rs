@@ -17,8 +17,7 @@ use crate::{
 
 const ERRORS: &[u16] = &[400, 403, 408, 4096, 413, 415, 422, 500, 503, 504, 507];
 const ABOUT: &str = "Runs the operations in order, isolated from all other requests, and applies all of them or none. \
-    Only after a 503 with `outcome: unknown` may some of them have been applied. A transaction that cannot be \
-    isolated is refused with 422: it may have at most 1,000 keys, which must be in one backend. `get` needs the scope \
+    That also holds after a 503 with `outcome: unknown`. All keys must be in one backend. `get` needs the scope \
     `read`, `set` and `delete` need `write`, and `incr` needs both.";
 
 pub(in crate::endpoints) fn definition() -> Endpoint {

@@ -19,7 +19,7 @@ use crate::{
 
 /// Runs and commits the operations, and returns the outcome of each.
 ///
-/// The future must be polled to completion. Dropping it may leave keys held, or the commit partly applied.
+/// The future must be polled to completion. Dropping it may leave keys held until their holds expire.
 pub(super) async fn run(
     api: &ApiState,
     terms: Terms<'_>,
@@ -188,7 +188,7 @@ fn copies(api: &ApiState, namespace: &str, key: &str) -> u8 {
 /// every other error guarantees that none was.
 fn error_of(api: &ApiState, failure: &Failure, kind: CallKind) -> ApiError {
     if failure.applied == Applied::Unknown && kind == CallKind::Write {
-        let detail = "A node did not confirm its part of the commit; any of the writes may have been applied";
+        let detail = "A node did not confirm the commit; the transaction may have been applied";
         return ApiError::unknown(detail, kind);
     }
     if matches!(failure.reason, Reason::Refused(Fault::Held)) {
