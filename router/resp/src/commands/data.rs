@@ -63,8 +63,8 @@ pub(crate) async fn run(
     args: &[Bytes],
     reply: &mut Reply,
 ) -> Result<(), Error> {
-    if multi_key::is_atomic_per_key(spec.name) {
-        return multi_key::run(cx, spec.name, args, reply).await;
+    if multi_key::implements(spec.name) {
+        return multi_key::run(cx, spec, args, reply).await;
     }
     Ok(execute(cx, cx.terms(), command(cx.session, cx.session.database(), spec, args), reply).await?)
 }

@@ -1,15 +1,30 @@
-//! `MGET`, `MSET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH` outside a transaction. Their keys are sent to all primaries at
-//! once and take no holds, so the commands are fast, but atomic only per key.
+//! `MGET`, `MSET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH` outside a transaction.
+//!
+//! The reads go to all primaries at once and take no holds, unless a transaction has written one of their keys meanwhile. The writes
+//! are transactions of their own.
 
-use std::{borrow::Cow, collections::BTreeMap, mem};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashSet},
+    mem,
+};
 
 use bytes::Bytes;
-use ringhold_commands::{Error, Reply, Value};
-use ringhold_model::wire::{Action, Pick, Ttl};
-use ringhold_router_core::cache::{Call, One, Outcome, Reads, Request};
+use ringhold_commands::{CommandSpec, Error, Reply, Value};
+use ringhold_model::wire::{Action, Pick, Step, Ttl};
+use ringhold_router_core::{
+    cache::{
+        Abort, Attempt, Call, CommitAge, Failure, Isolation, Item, KeyIndex, One, Outcome, OwnedOutcome, Reads,
+        Request, Terms, Transaction,
+    },
+    usage,
+};
 use ringhold_rpc::Deadline;
 
-use super::direct::{is_done, set};
+use super::{
+    data,
+    direct::{is_done, set},
+};
 use crate::{
     context::{Context, cache_key},
     errors::{REPLY_TOO_LARGE, unexpected},
@@ -21,25 +36,104 @@ pub(crate) const ROUND_TRIP_KEYS_MAX: usize = 4_096;
 const ROUND_TRIP_BYTES: usize = 4 * 1024 * 1024;
 
 /// Returns whether [`run`] implements this command.
-pub(super) fn is_atomic_per_key(name: &str) -> bool {
+pub(super) fn implements(name: &str) -> bool {
     matches!(name, "mget" | "mset" | "del" | "unlink" | "exists" | "touch")
 }
 
-pub(super) async fn run(cx: &Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let action = match name {
-        "mget" => return mget(cx, args, reply).await,
-        "mset" if args.len() % 2 == 1 => return Err(Error::arity(name)),
+pub(super) async fn run(
+    cx: &Context<'_>,
+    spec: &'static CommandSpec,
+    args: &[Bytes],
+    reply: &mut Reply,
+) -> Result<(), Error> {
+    let action = match spec.name {
+        "mset" if args.len() % 2 == 1 => return Err(Error::arity(spec.name)),
         "mset" => {
-            count(cx, keys(args, 2), &|at| set(&args[2 * at + 1], Ttl::Never, None)).await?;
+            write(cx, keys(args, 2), &|at| set(&args[2 * at + 1], Ttl::Never, None)).await?;
             reply.ok();
             return Ok(());
         }
+        "del" | "unlink" => {
+            reply.integer(write(cx, keys(args, 1), &|_| Action::Delete { n: 0, when: Vec::new() }).await?);
+            return Ok(());
+        }
+        "mget" => Action::Get,
         "exists" => Action::Pick(Pick::Nothing),
-        "touch" => Action::Pick(Pick::Count),
-        _ => Action::Delete { n: 0, when: Vec::new() },
+        _ => Action::Pick(Pick::Count),
     };
-    reply.integer(count(cx, keys(args, 1), &|_| action.clone()).await?);
-    Ok(())
+    let (mark, age) = (reply.out.len(), (args.len() > 1 && cx.cache.commits_atomically()).then(CommitAge::begin));
+    let plain = usage::scope();
+    match action {
+        Action::Get => mget(cx, args, age.as_ref(), reply).await?,
+        _ => reply.integer(count(cx, keys(args, 1), age.as_ref(), &|_| action.clone()).await?),
+    }
+    if !age.is_some_and(|age| age.may_be_torn()) {
+        plain.keep();
+        return Ok(());
+    }
+    reply.truncate(mark);
+    drop(plain);
+    let terms = Terms { deadline: Deadline::after(cx.front.shared.options.request_timeout), ..cx.terms() };
+    let command = data::command(cx.session, cx.session.database(), spec, args);
+    Box::pin(cx.cache.read_again(terms, command, reply)).await?;
+    if reply.is_full() { Err(REPLY_TOO_LARGE) } else { Ok(()) }
+}
+
+/// Stores or deletes all keys or none. Returns the number of those that it has stored or found.
+async fn write<'k>(
+    cx: &Context<'_>,
+    keys: Vec<&'k [u8]>,
+    action: &(dyn Fn(usize) -> Action<'k> + Sync),
+) -> Result<i64, Error> {
+    if keys.len() == 1 || (!cx.cache.commits_atomically() && !is_upgraded(cx).await?) {
+        return count(cx, keys, None, action).await;
+    }
+    let mut transaction = Transaction::new(cx.cache, cx.terms(), true, Isolation::WherePossible);
+    let (mut steps, mut declared) = (Vec::with_capacity(keys.len()), Vec::with_capacity(keys.len()));
+    for (at, key) in keys.iter().enumerate() {
+        declared.push(transaction.declare(cx.session.namespace(), &cache_key(key)?)?);
+        let step =
+            if let Action::Set { record, .. } = action(at) { Step::Set(record) } else { Step::Delete(Vec::new()) };
+        steps.push((declared[at], step));
+    }
+    transaction.charge(&declared).await?;
+    let outcomes = Box::pin(transaction.retry(WriteAll(&steps))).await.map_err(Abort::into_failure)?;
+    let mut count = 0;
+    for (key, outcome) in keys.iter().zip(&outcomes) {
+        let outcome = outcome.map(Item::borrow, Failure::clone);
+        cx.observe(key, &outcome);
+        count += i64::from(is_done(&outcome)?);
+    }
+    Ok(count)
+}
+
+/// Returns whether the cluster commits atomically, once a router that has just started has its first view.
+async fn is_upgraded(cx: &Context<'_>) -> Result<bool, Error> {
+    cx.cache.find_namespace(cx.session.namespace(), cx.deadline).await?;
+    Ok(cx.cache.commits_atomically())
+}
+
+/// Stages and commits sets or unconditional deletes.
+struct WriteAll<'a>(&'a [(KeyIndex, Step<'a>)]);
+
+impl Attempt for WriteAll<'_> {
+    type Output = Vec<OwnedOutcome>;
+
+    async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<Self::Output, Abort> {
+        let mut outcomes = transaction.stage(self.0).await?;
+        transaction.commit_holds().await?;
+        if matches!(self.0, [(_, Step::Delete(_)), ..]) {
+            self.0.iter().for_each(|(key, _)| transaction.note_removal(*key));
+            let mut elsewhere: HashSet<KeyIndex> =
+                transaction.remove_from_other_backends().await?.into_iter().collect();
+            for ((key, _), outcome) in self.0.iter().zip(&mut outcomes) {
+                if elsewhere.remove(key) {
+                    *outcome = OwnedOutcome::Deleted { found: true };
+                }
+            }
+        }
+        Ok(outcomes)
+    }
 }
 
 /// Returns every `step`th argument.
@@ -51,17 +145,18 @@ fn keys(args: &[Bytes], step: usize) -> Vec<&[u8]> {
 async fn count<'k>(
     cx: &Context<'_>,
     keys: Vec<&'k [u8]>,
+    age: Option<&CommitAge>,
     action: &(dyn Fn(usize) -> Action<'k> + Sync),
 ) -> Result<i64, Error> {
     let mut count = 0;
-    each(cx, keys, Reads::Fresh, action, &mut |_, outcome| {
+    each(cx, keys, (Reads::Fresh, age), action, &mut |_, outcome| {
         is_done(&outcome).map(|is_done| count += i64::from(is_done))
     })
     .await?;
     Ok(count)
 }
 
-async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+async fn mget(cx: &Context<'_>, args: &[Bytes], age: Option<&CommitAge>, reply: &mut Reply) -> Result<(), Error> {
     let mut room = reply.bytes_max.saturating_sub(reply.out.len());
     // Values are appended as they arrive. Those that arrive before an earlier key's retry wait in `early`.
     let (mut next, mut early) = (0, BTreeMap::<usize, Option<Vec<u8>>>::new());
@@ -87,7 +182,7 @@ async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
         }
         Ok(())
     };
-    each(cx, keys(args, 1), Reads::Fresh, &|_| Action::Get, &mut on_outcome).await?;
+    each(cx, keys(args, 1), (Reads::Fresh, age), &|_| Action::Get, &mut on_outcome).await?;
     if reply.is_full() { Err(REPLY_TOO_LARGE) } else { Ok(()) }
 }
 
@@ -95,12 +190,12 @@ async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
 /// key.
 ///
 /// # Errors
-/// Returns the first error of a key or of `on_outcome`. Earlier chunks have been applied, and the error of a multi-key
-/// write says so.
+/// Returns the first error of a key or of `on_outcome`. Several keys are written here only during an upgrade. Earlier
+/// chunks have then been applied, and the error says so.
 pub(super) async fn each<'k>(
     cx: &Context<'_>,
     keys: Vec<&'k [u8]>,
-    reads: Reads,
+    (reads, age): (Reads, Option<&CommitAge>),
     action: &(dyn Fn(usize) -> Action<'k> + Sync),
     on_outcome: &mut (dyn FnMut(usize, Outcome<'_>) -> Result<(), Error> + Send),
 ) -> Result<(), Error> {
@@ -132,7 +227,7 @@ pub(super) async fn each<'k>(
             }
         };
         let call = Call { deadline: Deadline::after(cx.front.shared.options.request_timeout), ..cx.call(reads) };
-        let ran = cx.cache.run(call, &Request::string_reads(&&ops[..]), &mut on_place).await;
+        let ran = cx.cache.run(call, &Request::string_reads(&&ops[..]).noting_age(age), &mut on_place).await;
         if let Some(error) = ran.err().map(Error::from).or(error) {
             let is_write = !action(0).is_read();
             return Err(if is_write && keys.len() > 1 { partly(&error) } else { error });

@@ -113,7 +113,7 @@ async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
         other => Err(unexpected(&other)),
     };
     let keys = new.values().copied().collect();
-    multi_key::each(cx, keys, Reads::PrimaryFirst, &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
+    multi_key::each(cx, keys, (Reads::PrimaryFirst, None), &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
     let watched = |(key, version)| Watched { namespace: namespace.clone(), key, version };
     Ok(cx.session.watched.add(new.into_keys().zip(versions).map(watched).collect())?)
 }
