@@ -1,12 +1,13 @@
 //! Transactions under concurrency: no client sees a partial transaction, on one key or on several, through any router.
 
 use std::{
+    collections::BTreeSet,
     sync::atomic::{AtomicBool, Ordering::Relaxed},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 use futures_util::future::{join, join_all};
-use ringhold_harness::{cluster::Cluster, resp::Client, wait::TIMEOUT};
+use ringhold_harness::{resp::Client, wait::TIMEOUT};
 
 use super::login::Login;
 use crate::{access::guarded, shared};
@@ -70,14 +71,7 @@ async fn transfers_keep_their_sum_for_every_transaction() {
 #[tokio::test]
 async fn single_reads_never_go_back_behind_a_transaction() {
     const KEYS: usize = 8;
-    /// Isolation is not guaranteed once a primary has stalled for this long, because replicas then serve reads.
-    const STALL: Duration = Duration::from_millis(250);
-    /// How long replicas may keep serving reads after such a stall.
-    const AVOIDED_MAX: Duration = Duration::from_secs(2);
-    // On the shared cluster, the router would also learn of stalls from other tests' requests.
-    let cluster = Cluster::start().await;
-    let connect = || Client::connect(cluster.redis_addresses()[0]);
-    let (mut writer, mut reader, is_done) = (connect().await, connect().await, AtomicBool::new(false));
+    let (mut writer, mut reader, is_done) = (client(0).await, client(1).await, AtomicBool::new(false));
     let step = lines(KEYS, |at| format!("INCR step:{at}"));
     exec(&mut writer, &step).await;
     let write = async {
@@ -87,23 +81,60 @@ async fn single_reads_never_go_back_behind_a_transaction() {
     };
     let read = async {
         let (begin, mut newest, mut steps_seen) = (Instant::now(), 0, 0);
-        let (mut keys, mut isolated_from) = ((0..KEYS).cycle(), begin);
+        let mut keys = (0..KEYS).cycle();
         while steps_seen < 150 {
-            let (at, start) = (keys.next().expect("a cycle has no end"), Instant::now());
-            assert!(start - begin < TIMEOUT, "the reader has seen only {steps_seen} transactions");
+            let at = keys.next().expect("a cycle has no end");
+            assert!(begin.elapsed() < TIMEOUT, "the reader has seen only {steps_seen} transactions");
             let seen = numbers(&reader.call(&format!("GET step:{at}")).await)[0];
-            if start.elapsed() >= STALL {
-                isolated_from = Instant::now() + AVOIDED_MAX;
-            }
-            if start >= isolated_from {
-                assert!(seen >= newest, "step:{at} is {seen} after another key was {newest}");
-                steps_seen += usize::from(seen > newest);
-                newest = seen;
-            }
+            assert!(seen >= newest, "step:{at} is {seen} after another key was {newest}");
+            steps_seen += usize::from(seen > newest);
+            newest = seen;
         }
         is_done.store(true, Relaxed);
     };
     join(write, read).await;
+}
+
+/// Repeats `read` while another client sends `writes` twenty times, and returns its distinct replies.
+async fn replies_beside(writes: &str, read: &str) -> BTreeSet<String> {
+    let (mut writer, mut reader, is_done) = (client(0).await, client(1).await, AtomicBool::new(false));
+    let write = async {
+        for _ in 0..20 {
+            let replies = writer.pipeline(writes).await;
+            assert!(replies.iter().all(|reply| !reply.starts_with('-')), "{:?}", replies.last());
+        }
+        is_done.store(true, Relaxed);
+    };
+    let read = async {
+        let mut replies = BTreeSet::new();
+        while !is_done.load(Relaxed) {
+            replies.extend(reader.pipeline(read).await);
+        }
+        replies
+    };
+    join(write, read).await.1
+}
+
+#[tokio::test]
+async fn mget_and_exists_see_all_of_an_mset_or_a_del_or_nothing() {
+    let keys = lines(8, |at| format!("price:{at}")).replace('\n', " ");
+    let mset = |value| format!("MSET {} {value}", keys.replace(' ', &format!(" {value} ")));
+    let writes = format!("{}\n{}\nDEL {keys}", mset("a"), mset("b"));
+    let whole = ["a", "b", "nil"].map(|value| format!("[{}]", [value; 8].join(" ")));
+    for reply in replies_beside(&writes, &format!("MGET {keys}\nEXISTS {keys}\nTOUCH {keys}")).await {
+        assert!(whole.contains(&reply) || reply == "0" || reply == "8", "{reply}");
+    }
+}
+
+#[tokio::test]
+async fn a_script_that_lists_keys_is_isolated_on_those_that_it_uses() {
+    client(0).await.call("MSET listed:0 0 listed:1 0 listed:2 0").await;
+    let script = "for _, key in ipairs(redis.call('KEYS', 'listed:*')) do redis.call('INCR', key) end";
+    let script = format!("EVAL {} 0", script.replace(' ', "\t"));
+    for reply in replies_beside(&script, "MGET listed:0 listed:1 listed:2").await {
+        assert!(numbers(&reply).iter().all(|number| *number == numbers(&reply)[0]), "{reply}");
+    }
+    assert_eq!(client(0).await.call("GET listed:2").await, "20");
 }
 
 #[tokio::test]
@@ -160,11 +191,22 @@ async fn commands_of_a_transaction_see_each_other_across_keys_and_databases() {
 }
 
 #[tokio::test]
-async fn a_transaction_of_more_than_a_thousand_keys_is_applied() {
+async fn a_transaction_of_more_than_a_thousand_keys_is_isolated() {
     let mut client = client(0).await;
     let commands = lines(1_200, |at| format!("INCRBY wide:{at} {at}\nSADD wide:index {at}"));
     let expected: Vec<i64> = (0..1_200).flat_map(|at| [at, 1]).collect();
-    assert_eq!(numbers(&exec(&mut client, &commands).await), expected);
+    let (mut reader, is_done) = (self::client(1).await, AtomicBool::new(false));
+    let read = async {
+        while !is_done.load(Relaxed) {
+            let found = reader.call("EXISTS wide:1 wide:600 wide:1199 wide:index").await;
+            assert!(found == "0" || found == "4", "{found}");
+        }
+    };
+    let write = async {
+        assert_eq!(numbers(&exec(&mut client, &commands).await), expected);
+        is_done.store(true, Relaxed);
+    };
+    join(write, read).await;
     assert_eq!(client.pipeline("GET wide:1199\nSCARD wide:index").await, ["1199", "1200"]);
 }
 

@@ -107,7 +107,7 @@ pub(super) async fn exec(
             .await
         {
             Ok(Ending::Committed) => None,
-            // A script that scans the keyspace cannot run inside a transaction. Retry these commands, and from now on
+            // A script that flushes a database cannot run inside a transaction. Retry these commands, and from now on
             // run every script on its own, between transactions.
             Ok(Ending::Walks) => {
                 isolates_scripts = false;

@@ -4,10 +4,12 @@
 //! correctly when ranges move. The cursor holds only the top 52 bits of that position, because some clients store
 //! cursors in doubles.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use ringhold_commands::glob::{pattern, prefix_of};
 use ringhold_commands::{Error, Reply, ScanOptions, ScanTarget, type_name};
-use ringhold_model::{key::key_bytes, pattern::Pattern, wire::ScanContent};
+use ringhold_model::{key::key_bytes, pattern::Pattern, value::Kind, wire::ScanContent};
 use ringhold_router_core::{
     cache::{Cache, Entry, Filter, PageRequest, Permission, Reach, Scope},
     usage,
@@ -37,14 +39,42 @@ const PAGE_KEYS: usize = 10_000;
 /// The maximum total size of the keys in a `KEYS` reply, in bytes.
 const KEYS_REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
+/// The keys that a script has written but not committed, each with its type, or `None` if it has removed the key.
+pub(super) type Uncommitted = BTreeMap<Box<str>, Option<Kind>>;
+
+/// Returns whether one of this module's [`COMMANDS`] only reads.
+pub(super) fn is_listing(name: &str) -> bool {
+    !name.starts_with("flush")
+}
+
 /// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    run_after(cx, &Uncommitted::new(), (name, args), reply).await
+}
+
+/// Like [`run`], for a script that sees its `own` writes.
+pub(super) async fn run_after(
+    cx: &Context<'_>,
+    own: &Uncommitted,
+    (name, args): (&str, &[Bytes]),
+    reply: &mut Reply,
+) -> Result<(), Error> {
     match name {
-        "scan" => scan(cx, args, reply).await?,
+        "scan" => scan(cx, own, args, reply).await?,
         "keys" => {
-            let keys = all(cx, &args[0]).await?;
+            let keys = all(cx, own, &args[0]).await?;
             reply.array(keys.len());
             keys.iter().for_each(|key| reply.bulk(key));
+        }
+        // Only a listing shows which of the script's keys existed before.
+        "dbsize" if !own.is_empty() => {
+            let mut size = own.values().flatten().count();
+            each_page(cx, None, |page| {
+                size += page.iter().filter(|entry| !own.contains_key(entry.key())).count();
+                Ok(())
+            })
+            .await?;
+            reply.integer(size as i64);
         }
         "dbsize" => {
             let size = match cx.cache.records(cx.session.namespace(), None, cx.deadline).await? {
@@ -53,7 +83,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             };
             reply.integer(size as i64);
         }
-        "randomkey" => match random(cx).await? {
+        "randomkey" => match random(cx, own).await? {
             Some(key) => reply.bulk(&key),
             None => reply.null(),
         },
@@ -103,53 +133,73 @@ async fn flush(cx: &Context<'_>, database: usize) -> Result<(), Error> {
 }
 
 /// Returns all keys that match a glob.
-async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
-    let (mut keys, mut bytes, mut from_hash) = (Vec::new(), 0, Some(0));
+async fn all(cx: &Context<'_>, own: &Uncommitted, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     let pattern = pattern(glob)?;
-    let deadline = || Deadline::after(cx.front.shared.options.request_timeout);
-    let pattern = pattern.as_ref().map(Pattern::as_str);
-    let filter = cx.cache.records(cx.session.namespace(), pattern, deadline()).await?;
-    while let (Some(filter), Some(from)) = (filter, from_hash) {
-        // Each page gets a full request timeout.
-        let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
-        let page = cx.cache.complete_page(request, deadline()).await?;
-        usage::hold(page.entries.iter().map(|entry| size_of::<Vec<u8>>() + entry.key().len()).sum())?;
-        cx.cache.confirm(&cx.session.caller)?;
-        let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
+    let (mut keys, mut bytes) = (stored_by(own, pattern.as_ref(), glob).map(|(key, _)| key).collect::<Vec<_>>(), 0);
+    let add = |page: &[Entry]| {
+        usage::hold(page.iter().map(|entry| size_of::<Vec<u8>>() + entry.key().len()).sum())?;
+        let found =
+            page.iter().filter(|entry| !own.contains_key(entry.key())).filter_map(|entry| matching(entry.key(), glob));
         keys.extend(found.inspect(|key| bytes += key.len()));
-        if bytes > KEYS_REPLY_BYTES_MAX {
-            return Err(Error::new("too many keys match to fit into one reply; use SCAN"));
+        match bytes > KEYS_REPLY_BYTES_MAX {
+            true => Err(Error::new("too many keys match to fit into one reply; use SCAN")),
+            false => Ok(()),
         }
-        from_hash = page.next_hash;
-    }
+    };
+    each_page(cx, pattern.as_ref(), add).await?;
     Ok(keys)
 }
 
-/// Returns an entry's key if it starts with the glob's literal prefix. The check is needed because the nodes' patterns
+/// Passes all records that match a pattern to `visit`. Each page gets a full request timeout.
+async fn each_page(
+    cx: &Context<'_>,
+    pattern: Option<&Pattern>,
+    mut visit: impl FnMut(&[Entry]) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let (deadline, mut from_hash) = (|| Deadline::after(cx.front.shared.options.request_timeout), Some(0));
+    let filter = cx.cache.records(cx.session.namespace(), pattern.map(Pattern::as_str), deadline()).await?;
+    while let (Some(filter), Some(from)) = (filter, from_hash) {
+        let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
+        let page = cx.cache.complete_page(request, deadline()).await?;
+        cx.cache.confirm(&cx.session.caller)?;
+        visit(&page.entries)?;
+        from_hash = page.next_hash;
+    }
+    Ok(())
+}
+
+/// Returns the keys that a script has stored and that match a glob, with their types.
+fn stored_by(own: &Uncommitted, pattern: Option<&Pattern>, glob: &[u8]) -> impl Iterator<Item = (Vec<u8>, Kind)> {
+    let matches = own.iter().filter(move |(key, _)| pattern.is_none_or(|pattern| pattern.matches(key)));
+    matches.filter_map(|(key, kind)| matching(key, glob).zip(*kind))
+}
+
+/// Returns a key's bytes if they start with the glob's literal prefix. The check is needed because the nodes' patterns
 /// cannot tell non-text bytes apart.
-fn matching(entry: &Entry, glob: &[u8]) -> Option<Vec<u8>> {
-    let key = key_bytes(entry.key());
+fn matching(key: &str, glob: &[u8]) -> Option<Vec<u8>> {
+    let key = key_bytes(key);
     key.starts_with(prefix_of(glob)).then(|| key.into_owned())
 }
 
 /// Returns a random key, or `None` if the database is empty.
-async fn random(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Error> {
-    let Some(filter) = cx.cache.records(cx.session.namespace(), None, cx.deadline).await? else { return Ok(None) };
+async fn random(cx: &Context<'_>, own: &Uncommitted) -> Result<Option<Vec<u8>>, Error> {
+    let filter = cx.cache.records(cx.session.namespace(), None, cx.deadline).await?;
     for start in [rand::random(), 0] {
         let mut from_hash = Some(start);
-        while let Some(from) = from_hash {
-            let request = PageRequest { filter, from_hash: from, records_max: 1, content: ScanContent::Info };
+        while let (Some(filter), Some(from)) = (filter, from_hash) {
+            let records_max = PAGE_KEYS.min(1 + own.len());
+            let request = PageRequest { filter, from_hash: from, records_max, content: ScanContent::Info };
             let page = cx.cache.complete_page(request, cx.deadline).await?;
-            if let Some(entry) = page.entries.first() {
+            if let Some(entry) = page.entries.iter().find(|entry| own.get(entry.key()) != Some(&None)) {
                 return Ok(Some(key_bytes(entry.key()).into_owned()));
             }
             from_hash = page.next_hash;
         }
     }
-    Ok(None)
+    Ok(stored_by(own, None, b"*").next().map(|(key, _)| key))
 }
 
-async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+async fn scan(cx: &Context<'_>, own: &Uncommitted, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
     let wanted = ScanOptions::parse(&args, ScanTarget::Keys)?;
     let pattern = wanted.pattern.as_ref().map(Pattern::as_str);
@@ -157,12 +207,15 @@ async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
     let (entries, next) = match filter {
         // The cursor is beyond the hash space, so the scan is finished.
         _ if wanted.cursor >> (u64::BITS - CURSOR_SHIFT) > 0 => (Vec::new(), 0),
-        Some(filter) => page(cx.cache, filter, (wanted.cursor, wanted.count), cx.deadline).await?,
+        Some(filter) => page(cx.cache, (filter, own), (wanted.cursor, wanted.count), cx.deadline).await?,
         None => (Vec::new(), 0),
     };
-    let is_kind =
-        |entry: &&Entry| wanted.type_name.as_ref().is_none_or(|kind| *kind == type_name(entry.item.data_type));
-    let keys: Vec<_> = entries.iter().filter(is_kind).filter_map(|entry| matching(entry, wanted.glob)).collect();
+    // The keys that a script has stored all belong to the first page.
+    let stored =
+        (wanted.cursor == 0).then(|| stored_by(own, wanted.pattern.as_ref(), wanted.glob)).into_iter().flatten();
+    let listed = entries.iter().filter_map(|entry| Some((matching(entry.key(), wanted.glob)?, entry.item.data_type)));
+    let is_kind = |kind: Kind| wanted.type_name.as_ref().is_none_or(|name| *name == type_name(kind));
+    let keys: Vec<_> = stored.chain(listed).filter(|(_, kind)| is_kind(*kind)).map(|(key, _)| key).collect();
     reply.array(2);
     reply.bulk(next.to_string().as_bytes());
     reply.array(keys.len());
@@ -170,10 +223,10 @@ async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
     Ok(())
 }
 
-/// Returns the records from a cursor on, and the next cursor, which is 0 at the end of the scan.
+/// Returns the records from a cursor on, except those that a script has written, and the next cursor, which is 0 at the end of the scan.
 async fn page(
     cache: &Cache,
-    filter: Filter<'_>,
+    (filter, own): (Filter<'_>, &Uncommitted),
     (cursor, count): (u64, usize),
     deadline: Deadline,
 ) -> Result<(Vec<Entry>, u64), Error> {
@@ -181,11 +234,14 @@ async fn page(
     loop {
         let request = PageRequest { filter, from_hash, records_max: count, content: ScanContent::Info };
         let page = cache.complete_page(request, deadline).await?;
-        entries.extend(page.entries);
+        let is_empty = page.entries.is_empty();
+        entries.extend(page.entries.into_iter().filter(|entry| !own.contains_key(entry.key())));
+        // A script may delete each page and then scan from the start again, so a page of its own keys does not count.
+        let has_result = is_empty || !entries.is_empty();
         match page.next_hash {
             None => return Ok((entries, 0)),
             // Rounding the hash down to a cursor may repeat some keys on the next page, which SCAN allows.
-            Some(next) if next >> CURSOR_SHIFT > cursor => return Ok((entries, next >> CURSOR_SHIFT)),
+            Some(next) if has_result && next >> CURSOR_SHIFT > cursor => return Ok((entries, next >> CURSOR_SHIFT)),
             Some(next) => from_hash = next,
         }
     }

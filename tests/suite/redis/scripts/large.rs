@@ -174,13 +174,27 @@ async fn a_script_that_scans_and_deletes_counts_each_key_once() {
 }
 
 #[tokio::test]
-async fn a_script_on_more_keys_than_fit_together_still_runs() {
+async fn a_script_on_more_keys_than_fit_together_is_refused_as_a_whole() {
     let config = CacheConfig { max_items: 1_000, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..patient() }).await;
     let mut client = Client::connect(cluster.redis_addresses()[0]).await;
-    assert_eq!(client.eval("for n = 1, 1500 do redis.call('SET', n, n) end return 'done'", "0").await, "done");
-    let size: usize = client.call("DBSIZE").await.parse().unwrap();
-    assert!((900..=1_000).contains(&size), "{size}");
+    let reply = client.eval("for n = 1, 1500 do redis.call('SET', n, n) end return 'done'", "0").await;
+    assert!(reply.starts_with("-ERR the transaction needs more items") && reply.contains("plain pipeline"), "{reply}");
+    assert_eq!(client.call("DBSIZE").await, "0");
+}
+
+#[tokio::test]
+async fn the_listings_of_a_script_show_its_own_writes() {
+    let mut client = connect(9).await;
+    client.call("MSET gone 1 kept 1").await;
+    let script = "
+        redis.call('DEL', 'gone') redis.call('SADD', 'new', 'a') redis.call('INCR', 'kept')
+        local keys, sets = redis.call('KEYS', '*'), redis.call('SCAN', 0, 'TYPE', 'set')[2]
+        table.sort(keys)
+        local size = redis.call('DBSIZE')
+        redis.call('DEL', 'kept')
+        return {keys, sets, size, redis.call('RANDOMKEY')}";
+    assert_eq!(client.eval(script, "0").await, "[[kept new] [new] 2 new]");
 }
 
 #[tokio::test]

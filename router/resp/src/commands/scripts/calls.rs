@@ -11,7 +11,9 @@ use ringhold_rpc::Deadline;
 use super::{Eval, driver::Stalls, runner::Stop};
 use crate::{
     commands::{
-        self, data, pubsub, server,
+        self, data,
+        keyspace::{self, Uncommitted},
+        pubsub, server,
         table::{Family, Handler, Known, find},
         tracking::note_request,
     },
@@ -49,6 +51,8 @@ pub(super) struct Calls {
     messages: Vec<[Bytes; 2]>,
     message_bytes: usize,
     walk_deadline: Deadline,
+    /// The database of the transaction's last listing, and the keys that it had written there by then.
+    listing: Option<(usize, Uncommitted)>,
 }
 
 impl Calls {
@@ -66,6 +70,7 @@ impl Calls {
             messages: Vec::new(),
             message_bytes: 0,
             walk_deadline: Deadline::after(WALK_TIME_MAX),
+            listing: None,
         }
     }
 
@@ -111,7 +116,11 @@ impl Calls {
                 return Ok(false);
             }
         };
-        if transaction.is_some() && matches!(known.handler, Handler::Router(Family::Keyspace, _)) {
+        let is_on_database = matches!(known.handler, Handler::Router(Family::Keyspace, _));
+        if transaction.is_some()
+            && is_on_database
+            && !(keyspace::is_listing(known.name) && cx.cache.commits_atomically())
+        {
             return Err(Stop::Walks);
         }
         self.charge(cx, known, args, transaction.is_some()).await?;
@@ -121,13 +130,14 @@ impl Calls {
         if cx.session.tracking.is_some() && !transaction.as_ref().is_some_and(|transaction| transaction.is_dry_run()) {
             note_request(cx, self.database, known, args).await;
         }
-        let is_walk = transaction.is_none();
+        let is_walk = transaction.is_none() || is_on_database || self.listing.is_some();
         match (known.name, known.spec(), transaction) {
             (_, Some(spec), Some(transaction)) => {
                 self.has_used_keys = true;
                 let command = data::command(cx.session, self.database, spec, args);
                 transaction.run_step(command, reply).await.map_err(Stop::Aborted)?;
             }
+            (name, _, Some(transaction)) if is_on_database => self.list(cx, transaction, (name, args), reply).await?,
             ("memory", _, Some(transaction)) if server::is_memory_usage(args) => {
                 self.memory_usage(cx, transaction, &args[1], reply).await?;
             }
@@ -218,6 +228,34 @@ impl Calls {
         Ok(*self.now_us.get_or_insert_with(now_us))
     }
 
+    /// Runs `SCAN`, `KEYS`, `DBSIZE` or `RANDOMKEY` on the committed keys and the transaction's own. The later pages of a scan see the
+    /// writes that preceded its first one.
+    async fn list(
+        &mut self,
+        cx: &mut Context<'_>,
+        transaction: &mut Transaction<'_>,
+        (name, args): (&str, &[Bytes]),
+        reply: &mut Reply,
+    ) -> Result<(), Stop> {
+        let continues = |(database, _): &(usize, _)| *database == self.database && name == "scan" && args[0] != "0";
+        let own = match self.listing.take().filter(continues) {
+            Some((_, own)) => own,
+            None => {
+                let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
+                transaction.changed_keys(namespace).await.map_err(Stop::Aborted)?.into_iter().collect()
+            }
+        };
+        let outer = cx.session.replace_settings(self.database, reply.protocol);
+        let result = Box::pin(keyspace::run_after(cx, &own, (name, args), reply)).await;
+        cx.session.replace_settings(outer.0, outer.1);
+        reply_error(result, reply);
+        self.listing = Some((self.database, own));
+        if !self.walk_deadline.has_passed() {
+            transaction.note_listing(reply.out.len());
+        }
+        Ok(())
+    }
+
     /// Runs `MEMORY USAGE` inside the transaction. Outside, it would wait for the script's own hold.
     async fn memory_usage(
         &mut self,
@@ -271,13 +309,18 @@ impl Calls {
         let outer = cx.session.replace_settings(self.database, reply.protocol);
         let result = run_boxed(cx, known, args, reply).await;
         cx.session.replace_settings(outer.0, outer.1);
-        let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
-        if let Err(error) = result {
-            reply.truncate(0);
-            // Strip the error code `LOADING`. Clients retry after that code, which would repeat the script's earlier
-            // commands although they were applied.
-            reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
-        }
+        reply_error(result, reply);
+    }
+}
+
+/// Replaces the reply of a command that has failed, or whose reply is too large, by its error.
+fn reply_error(result: Result<(), Error>, reply: &mut Reply) {
+    let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
+    if let Err(error) = result {
+        reply.truncate(0);
+        // Strip the error code `LOADING`. Clients retry after that code, which would repeat the script's earlier
+        // commands although they were applied.
+        reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
     }
 }
 

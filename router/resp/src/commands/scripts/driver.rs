@@ -20,7 +20,7 @@ use super::{
     Eval,
     calls::Calls,
     runner::Stop,
-    walk::{DELETED, Walk},
+    walk::{DELETED, Pages, Walk},
 };
 use crate::context::Context;
 
@@ -73,8 +73,9 @@ struct Driver<'a, 'c, 't> {
     eval: &'a Eval<'a>,
     /// The part of the script's CPU time that its commands have not granted yet.
     ungranted: Duration,
-    /// Present if the script walks the keyspace, unless each command has to be charged to a rate limit or a quota.
+    /// Present if the script runs without a transaction, unless each command has to be charged to a rate limit or a quota.
     walk: Option<Walk>,
+    pages: Pages,
 }
 
 /// Runs one script to its end, and appends its reply. Without a transaction, each command is applied at once.
@@ -94,7 +95,7 @@ pub(super) async fn drive(
     let is_metered = || cx.cache.is_metered(&cx.session.caller, cx.session.namespace());
     let walk = (transaction.is_none() && !is_metered()).then(Walk::default);
     let ungranted = cx.front.shared.options.script_time * (EXTENDED_TIMES_MAX - 1);
-    let mut driver = Driver { cx, transaction, calls, eval, ungranted, walk };
+    let mut driver = Driver { cx, transaction, calls, eval, ungranted, walk, pages: Pages::default() };
     let mut step = driver.start(database, reply.protocol).await;
     loop {
         driver.send_deferred_deletes().await?;
@@ -154,7 +155,7 @@ impl Driver<'_, '_, '_> {
         let _step = usage::scope();
         let mut result = Reply::new(call.protocol, MEMORY_BYTES_MAX);
         let mut words: Vec<Bytes> = call.args.into_iter().map(Bytes::from).collect();
-        self.walk.iter_mut().for_each(|walk| walk.enlarge_page(&mut words));
+        self.pages.enlarge(&mut words);
         let transaction = self.transaction.as_deref_mut();
         if self.calls.run(self.cx, transaction, self.eval, &words, &mut result).await? {
             run.extend(WALK_EXTENSION, 0);

@@ -1,7 +1,7 @@
 //! Runs scripts in the router.
 //!
-//! A script first runs inside a transaction, alone or with the other commands of its `MULTI`. If it turns out to walk the keyspace, which no
-//! transaction can isolate, its writes are discarded and it runs again with each command on its own.
+//! A script first runs inside a transaction, alone or with the other commands of its `MULTI`. If it turns out to flush a database, which no
+//! transaction can include, its writes are discarded and it runs again with each command on its own. So does one that lists keys during an upgrade.
 
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Reply};
@@ -38,7 +38,7 @@ pub(in crate::commands) enum Ending {
     Committed,
     /// A watched key has changed. Nothing was written.
     WatchLost,
-    /// A script called a command over the whole keyspace, such as `SCAN`, which a transaction cannot isolate. Nothing
+    /// A script called a command over the whole keyspace, such as `FLUSHDB`, which a transaction cannot include. Nothing
     /// was written.
     Walks,
 }

@@ -1,8 +1,8 @@
 //! Saves round trips for a script that walks the keyspace and deletes the keys that it finds, one by one.
 //!
-//! Such a script cannot be run a second time, so it cannot use a transaction's dry run. Instead its `SCAN` pages grow,
-//! and a long series of deletes is sent in batches. A delete in a batch is answered with 1 before it is sent. That is
-//! Redis' reply too, because the script has just listed the key.
+//! Its `SCAN` pages grow. A script that runs without a transaction cannot use a dry run, so a long series of its deletes is sent in
+//! batches. A delete in a batch is answered with 1 before it is sent. That is Redis' reply too, because the script has just listed
+//! the key.
 
 use std::collections::HashSet;
 
@@ -21,9 +21,26 @@ const BATCHED_AFTER: usize = 100;
 /// The reply to a batched delete.
 pub(super) const DELETED: &[u8] = b":1\r\n";
 
+/// The number of a script's `SCAN` commands.
+#[derive(Debug, Default)]
+pub(super) struct Pages(u32);
+
+impl Pages {
+    /// Raises the `COUNT` of a `SCAN` if the script has scanned for long. The option is only a hint, as in Redis.
+    pub(super) fn enlarge(&mut self, words: &mut Vec<Bytes>) {
+        if !words[0].eq_ignore_ascii_case(b"scan") || words.len() < 2 {
+            return;
+        }
+        self.0 = self.0.saturating_add(1);
+        let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
+        if self.0 > EXACT_SCANS && ScanOptions::parse(&args, ScanTarget::Keys).is_ok_and(|it| it.count < BATCH_KEYS) {
+            words.extend([Bytes::from_static(b"COUNT"), BATCH_KEYS.to_string().into()]);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Walk {
-    scans: u32,
     /// The keys that the last `SCAN` or `KEYS` has returned, and that the script has not deleted.
     listed: HashSet<Vec<u8>>,
     /// The number of successful deletes since the last command that was neither a delete nor a listing.
@@ -32,19 +49,6 @@ pub(super) struct Walk {
 }
 
 impl Walk {
-    /// Raises the `COUNT` of a `SCAN` if the script has scanned for long. The option is only a hint, as in Redis.
-    pub(super) fn enlarge_page(&mut self, words: &mut Vec<Bytes>) {
-        if !words[0].eq_ignore_ascii_case(b"scan") || words.len() < 2 {
-            return;
-        }
-        self.scans = self.scans.saturating_add(1);
-        let args: Vec<&[u8]> = words[1..].iter().map(AsRef::as_ref).collect();
-        if self.scans > EXACT_SCANS && ScanOptions::parse(&args, ScanTarget::Keys).is_ok_and(|it| it.count < BATCH_KEYS)
-        {
-            words.extend([Bytes::from_static(b"COUNT"), BATCH_KEYS.to_string().into()]);
-        }
-    }
-
     /// Notes a command that has run, with its reply.
     pub(super) fn note(&mut self, words: &[Bytes], reply: &[u8]) {
         let is = |name: &[u8]| words[0].eq_ignore_ascii_case(name);
