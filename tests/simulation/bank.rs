@@ -33,6 +33,8 @@ pub(crate) struct Operation {
     pub(crate) reads: Vec<(usize, Vec<i64>)>,
     /// The watched account, and its entries as read just after `WATCH`.
     pub(crate) watched: Option<(usize, Vec<i64>)>,
+    /// Whether the reads were one `MGET`, which sees whole transactions, but is not ordered with single writes to different keys.
+    pub(crate) is_mget: bool,
     pub(crate) outcome: Outcome,
     /// The logical time at which the operation began. The clock ticks whenever any operation begins or ends.
     pub(crate) begin: u64,
@@ -84,25 +86,32 @@ struct Request {
     watch: Option<usize>,
     writes: Vec<(usize, i64)>,
     reads: Vec<usize>,
+    is_mget: bool,
 }
 
-/// Runs a random transaction, a single write, or a sequence of single reads.
+/// Runs a random transaction, a single write, an `MGET`, or a sequence of single reads.
 pub(crate) async fn perform_random(router: &Router, work: &Workload, random: &mut StdRng) {
     let mut accounts: Vec<usize> = (0..ACCOUNTS).collect();
     accounts.shuffle(random);
     let (from, to, third) = (accounts[0], accounts[1], accounts[2]);
     let amount = work.values.fetch_add(1, Relaxed) as i64;
     let transfer = vec![(from, -amount), (to, amount)];
-    let request = match random.random_range(0..20) {
-        0..4 => Request { writes: transfer, reads: vec![from, to], watch: None },
+    let request = match random.random_range(0..23) {
+        0..4 => Request { writes: transfer, reads: vec![from, to], ..Request::default() },
         4..6 => Request { writes: transfer, ..Request::default() },
-        6 => Request { writes: transfer, reads: vec![from], watch: Some(from) },
-        7..9 => Request { writes: transfer, reads: vec![third], watch: Some(third) },
-        9 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], watch: None },
-        10 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], watch: Some(from) },
+        6 => Request { writes: transfer, reads: vec![from], watch: Some(from), is_mget: false },
+        7..9 => Request { writes: transfer, reads: vec![third], watch: Some(third), is_mget: false },
+        9 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], ..Request::default() },
+        10 => Request {
+            writes: vec![(from, -amount), (from, amount)],
+            reads: vec![from],
+            watch: Some(from),
+            is_mget: false,
+        },
         11 => Request { writes: vec![(from, -amount), (from, amount)], ..Request::default() },
         12..14 => Request { reads: accounts, ..Request::default() },
-        14..16 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![third], watch: None },
+        14..16 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![third], ..Request::default() },
+        16..19 => Request { reads: accounts, is_mget: true, ..Request::default() },
         _ => {
             for account in accounts {
                 perform(router, work, Request { reads: vec![account], ..Request::default() }).await;
@@ -145,8 +154,9 @@ async fn perform(router: &Router, work: &Workload, request: Request) -> Outcome 
     };
     let lengths: Vec<usize> = reads.iter().map(|(_, entries)| entries.len()).collect();
     work.trace.log(ended_ms, "bank", &(&request, &outcome, lengths, began_ms));
-    let Request { writes, .. } = request;
-    let operation = Operation { writes, reads, watched, outcome: outcome.clone(), begin, end, began_ms, ended_ms };
+    let Request { writes, is_mget, .. } = request;
+    let operation =
+        Operation { writes, reads, watched, is_mget, outcome: outcome.clone(), begin, end, began_ms, ended_ms };
     work.bank.0.lock().operations.push(operation);
     outcome
 }
@@ -159,7 +169,11 @@ impl Request {
             }
             _ => self.writes.iter().map(|(account, entry)| format!("APPEND {} {entry},", name(*account))).collect(),
         };
-        commands.extend(self.reads.iter().map(|account| format!("GET {}", name(*account))));
+        let keys = self.reads.iter().copied().map(name);
+        match self.is_mget {
+            true => commands.push(format!("MGET {}", keys.collect::<Vec<_>>().join(" "))),
+            false => commands.extend(keys.map(|key| format!("GET {key}"))),
+        }
         let mut lines = "SELECT 1\r\n".to_owned();
         if let Some(key) = self.watch.map(name) {
             write!(lines, "WATCH {key}\r\nGET {key}\r\n").expect("strings take all");

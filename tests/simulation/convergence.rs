@@ -38,6 +38,11 @@ pub(crate) fn convergence_problems(world: &World, are_equal: bool) -> Vec<String
         if are_equal && engine.is_some_and(|engine| excess(engine.held(), engine.limits()) != (0, 0)) {
             why.push(format!("{:?} holds more than it may", machine.id));
         }
+        if are_equal
+            && engine.is_some_and(|engine| !engine.decisions().is_empty() || !engine.intents().transactions.is_empty())
+        {
+            why.push(format!("{:?} still has an intent or a decision", machine.id));
+        }
     }
     let candidates = state.nodes.values().filter(|node| node.state == NodeState::Active && node.weight() > 0).count();
     let replicas = usize::from(state.settings.replication_factor).min(candidates);

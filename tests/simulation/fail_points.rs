@@ -157,14 +157,7 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
             scenario = Scenario::planned(seed);
             &[Drain, Weights]
         }
-        "S7" => {
-            scenario = Scenario { transactions: 0.9, clients: 4, ..Scenario::transactions(seed) };
-            // The bug shows only if a fault hits between a hold and its commit. Slow links widen that gap, and faults
-            // that do not overlap let the transactions resume in between.
-            (scenario.latency_ms, scenario.lasts_ms, scenario.chaos_ms) = ((3, 40), Some((200, 1_000)), 30_000);
-            (scenario.is_one_by_one, scenario.pause_ms) = (true, (500, 1_000));
-            &[Crash, Pause]
-        }
+        "S7" | "S8" | "S9" | "S10" => of_commits(point, &mut scenario),
         "O3" => {
             scenario = Scenario {
                 transactions: 0.1,
@@ -213,6 +206,20 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
     };
     scenario.troubles = troubles.iter().copied().collect();
     scenario
+}
+
+/// Replaces the scenario for a rule of the commit of transactions, and returns its faults.
+fn of_commits(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
+    *scenario = Scenario { transactions: 0.9, clients: 4, ..Scenario::transactions(scenario.seed) };
+    if point == ReadWithoutAges {
+        scenario.latency_ms = (1, 3);
+        return &[Slow];
+    }
+    // The bug shows only if a fault hits between a hold and its commit. Slow links widen that gap, and faults
+    // that do not overlap let the transactions resume in between.
+    (scenario.latency_ms, scenario.lasts_ms, scenario.chaos_ms) = ((3, 40), Some((200, 1_000)), 30_000);
+    (scenario.is_one_by_one, scenario.pause_ms) = (true, (500, 1_000));
+    &[Crash, Pause]
 }
 
 /// Adjusts the scenario for a lease rule and returns its faults. By default a node is isolated, and its link to the

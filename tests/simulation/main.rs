@@ -185,8 +185,14 @@ fn transactions_are_serializable_through_drains_joins_and_restarts() {
 /// Under any faults, each key is linearizable and no key stays held. A transaction is applied partially only if its
 /// outcome was reported as unknown.
 #[test]
-fn transactions_under_faults_are_applied_once_or_reported_as_unknown() {
+fn transactions_under_faults_are_whole_and_serializable() {
     all_serve(runner::TRANSACTIONS);
+}
+
+/// The same holds for items that are written through or behind.
+#[test]
+fn transactions_on_stored_items_are_whole_and_serializable() {
+    all_serve(runner::STORED_TRANSACTIONS);
 }
 
 /// Invalidations that share a walk miss no acknowledged write, end the loads that they cover, and let no transaction carry

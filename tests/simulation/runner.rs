@@ -33,6 +33,7 @@ pub(crate) const WARM: &str = "warm";
 pub(crate) const DICTIONARIES: &str = "dictionaries";
 pub(crate) const OPERATIONS: &str = "operations";
 pub(crate) const TRANSACTIONS: &str = "transactions";
+pub(crate) const STORED_TRANSACTIONS: &str = "stored-transactions";
 pub(crate) const INVALIDATIONS: &str = "invalidations";
 pub(crate) const PLANNED: &str = "planned";
 pub(crate) const MIRRORS: &str = "mirrors";
@@ -72,6 +73,7 @@ pub(crate) fn one_run() {
         Some(WARM) => Scenario::warm(seed),
         Some(DICTIONARIES) => Scenario::dictionaries(seed),
         Some(TRANSACTIONS) => Scenario::transactions(seed),
+        Some(STORED_TRANSACTIONS) => Scenario::stored_transactions(seed),
         Some(INVALIDATIONS) => Scenario::invalidations(seed),
         Some(PLANNED) => Scenario::planned(seed),
         Some(MIRRORS) => Scenario::mirrors(seed),

@@ -119,7 +119,8 @@ pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
     events.extend(world.shown());
     let histories = writes::Histories::new(world, &events);
     let worst = served::worst(&histories);
-    let mut checks = vec![counters::check(&histories), served::check(&histories, worst.as_ref())];
+    let mut checks =
+        vec![counters::check(&histories), served::check(&histories, worst.as_ref()), transactions::check(&histories)];
     if world.scenario.storage.is_some() {
         checks.push(stored::check(&histories));
         // A power cut may undo the writes that were acknowledged from memory.
@@ -136,7 +137,6 @@ pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
             claims::check(&histories),
             listings::check(&histories),
             places::check(&histories),
-            transactions::check(&histories),
         ]);
     }
     let found = checks.into_iter().flatten().take(VIOLATIONS_MAX).collect();

@@ -1,10 +1,9 @@
-//! Without faults, the primaries never expose half of a transfer. All primaries are inspected at the same instant, so a
-//! violation is found even if no client happens to read both accounts in quick succession.
+//! No replica that would serve a read exposes half of a transfer. All nodes are inspected at the same instant, so a violation is found
+//! even if no client happens to read both accounts in quick succession.
 
 use ringhold_model::key::key_hash;
-use ringhold_node::replica::Role;
 
-use super::Running;
+use super::{Running, transactions::first_loss_ms};
 use crate::{
     bank::{ACCOUNTS, name},
     determinism::now_ms,
@@ -12,18 +11,21 @@ use crate::{
 };
 
 pub(super) fn check(world: &World, running: &[Running<'_>]) -> Option<String> {
-    if !world.scenario.is_faultless {
+    // The engine alone cannot show an item whose value is only in its store.
+    if world.scenario.transactions == 0.0 || world.scenario.storage.is_some() || first_loss_ms(world).is_some() {
         return None;
     }
-    let shown: Vec<Option<String>> = (0..ACCOUNTS).map(|account| shown(world, running, account)).collect();
-    for (account, entries) in shown.iter().enumerate() {
+    let shown: Vec<Vec<String>> = (0..ACCOUNTS).map(|account| shown(world, running, account)).collect();
+    for (account, entries) in
+        shown.iter().enumerate().flat_map(|(account, all)| all.iter().map(move |it| (account, it)))
+    {
         // Each transfer appends an amount to one account and its negative to another. Look only for the counterpart of
         // the newest amount, because earlier checks have covered the older ones.
-        let last = entries.as_ref().and_then(|entries| entries.split_terminator(',').next_back()?.parse::<i64>().ok());
+        let last = entries.split_terminator(',').next_back().and_then(|entry| entry.parse::<i64>().ok());
         let Some((entry, other)) = last.and_then(|entry| Some((entry, world.work.bank.account_of(-entry)?))) else {
             continue;
         };
-        if shown[other].as_ref().is_some_and(|entries| !format!(",{entries}").contains(&format!(",{},", -entry))) {
+        if shown[other].iter().any(|entries| !format!(",{entries}").contains(&format!(",{},", -entry))) {
             let (one, other) = (name(account), name(other));
             return Some(format!(
                 "{} a part is shown: {one} has the entry {entry}, and {other} lacks its counterpart",
@@ -34,14 +36,14 @@ pub(super) fn check(world: &World, running: &[Running<'_>]) -> Option<String> {
     None
 }
 
-/// Returns the account's entries, unless its primary would make a read wait.
-fn shown(world: &World, running: &[Running<'_>], account: usize) -> Option<String> {
+/// Returns the account's entries at each node that would serve a read of it.
+fn shown(world: &World, running: &[Running<'_>], account: usize) -> Vec<String> {
     let (state, namespace, name) = (world.state(), world.work.counters, name(account));
     let hash = key_hash(state.hash_seed, namespace, &name);
-    running.iter().find_map(|process| {
+    let at = |process: &Running<'_>| {
         let range = process.ranges.get(usize::from(state.range_of(hash).0))?;
-        let is_primary = range.role == Role::Primary && range.is_open;
-        let record = is_primary.then(|| process.node.shows(namespace, &name, (hash, range.epoch)))??;
+        let record = process.node.shows(namespace, &name, (hash, range.epoch))?;
         String::from_utf8(record.map(|(value, _)| value).unwrap_or_default()).ok()
-    })
+    };
+    running.iter().filter_map(at).collect()
 }

@@ -1,6 +1,5 @@
-//! Transactions keep their guarantees. In every run each account is linearizable, a write is applied at most once, and
-//! a transaction is applied partially only if its outcome was reported as unknown. In runs without faults, whole
-//! transactions are strictly serializable.
+//! Transactions are applied entirely or not at all, and are strictly serializable, until an account's range loses all its replicas.
+//! In runs without faults, none fails or waits for long.
 //!
 //! Accounts are append-only, so the longest read of an account gives the order of its writes, and no search is needed.
 
@@ -10,7 +9,10 @@ use super::{
     holds::BLOCKED_MAX_MS,
     writes::{Histories, range_of_name},
 };
-use crate::bank::{ACCOUNTS, Operation, Outcome, name};
+use crate::{
+    bank::{ACCOUNTS, Operation, Outcome, name},
+    world::World,
+};
 
 /// For each operation, by its index, the operations that must come before it.
 type Order = BTreeMap<usize, BTreeSet<usize>>;
@@ -20,17 +22,22 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     if world.scenario.transactions == 0.0 {
         return Vec::new();
     }
-    let operations = world.work.bank.operations();
+    let operations = before(first_loss_ms(world).unwrap_or(u64::MAX), &world.work.bank.operations());
     let (mut found, mut whole) = (Vec::new(), Order::new());
+    let is_ordered = |at: &usize| !operations[*at].is_mget;
     for account in 0..ACCOUNTS {
-        let range = range_of_name(world, world.work.counters, &name(account));
-        let lost_ms = histories.losses.first(range).filter(|_| !world.scenario.is_faultless);
-        let operations = before(lost_ms.unwrap_or(u64::MAX), &operations);
         match order_of(account, &operations).and_then(|order| serialize(&order, &operations).map(|()| order)) {
-            Ok(order) => order.into_iter().for_each(|(at, before)| whole.entry(at).or_default().extend(before)),
+            Ok(order) => {
+                let ordered = order.into_iter().filter(|(at, _)| is_ordered(at));
+                ordered.for_each(|(at, before)| {
+                    whole.entry(at).or_default().extend(before.into_iter().filter(is_ordered))
+                });
+            }
             Err(complaint) => found.push(format!("{} is not linearizable: {complaint}", name(account))),
         }
     }
+    found.extend(operations.iter().filter_map(unbalanced));
+    found.extend(serialize(&whole, &operations).err().map(|complaint| format!("not serializable: {complaint}")));
     for operation in operations.iter().filter(|operation| operation.outcome == Outcome::Done) {
         let Some((account, seen)) = &operation.watched else { continue };
         let expected = (*account, [&seen[..], &entries_for(*account, operation)].concat());
@@ -41,9 +48,18 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
     if world.scenario.is_faultless {
         found.extend(operations.iter().filter_map(without_faults));
         found.extend(world.work.movers.complaints());
-        found.extend(serialize(&whole, &operations).err().map(|complaint| format!("not serializable: {complaint}")));
     }
     found
+}
+
+/// Returns when the range of any account first lost its replicas. That may evict other accounts too, if it had their decision.
+pub(super) fn first_loss_ms(world: &World) -> Option<u64> {
+    let ranges = (0..ACCOUNTS).map(|account| range_of_name(world, world.work.counters, &name(account)));
+    // A range of stored items loses its intents at a reset, although it gets its rows back.
+    let is_reset =
+        |range| world.scenario.storage.is_some() && world.state().range(range).is_some_and(|it| it.resets > 0);
+    let losses = ranges.filter_map(|range| if is_reset(range) { Some(0) } else { world.losses.first(range) });
+    losses.min().filter(|_| !world.scenario.is_faultless)
 }
 
 /// Returns a copy of the operations in which those that ended at or after `lost_ms` have an unknown outcome. This is
@@ -56,12 +72,17 @@ fn before(lost_ms: u64, operations: &[Operation]) -> Vec<Operation> {
     operations
 }
 
-fn without_faults(operation: &Operation) -> Option<String> {
+/// Reports a read of all accounts that has seen a part of a transfer.
+fn unbalanced(operation: &Operation) -> Option<String> {
     let sum: i64 = operation.reads.iter().flat_map(|(_, entries)| entries).sum();
+    (operation.reads.len() == ACCOUNTS && sum != 0)
+        .then(|| format!("the balances add up to {sum}: {}", describe(operation)))
+}
+
+fn without_faults(operation: &Operation) -> Option<String> {
     let complaint = match operation.outcome {
-        Outcome::Refused(_) | Outcome::Unknown(_) => "an operation failed without a fault".to_owned(),
-        _ if operation.reads.len() == ACCOUNTS && sum != 0 => format!("the balances add up to {sum}"),
-        _ if operation.ended_ms - operation.began_ms > BLOCKED_MAX_MS => "an operation was blocked".to_owned(),
+        Outcome::Refused(_) | Outcome::Unknown(_) => "an operation failed without a fault",
+        _ if operation.ended_ms - operation.began_ms > BLOCKED_MAX_MS => "an operation was blocked",
         _ => return None,
     };
     Some(format!("{complaint}: {}", describe(operation)))

@@ -58,6 +58,14 @@ impl Scenario {
         }
     }
 
+    /// Returns a scenario in which clients run transactions on stored items, under random faults other than power cuts.
+    pub(crate) fn stored_transactions(seed: u64) -> Self {
+        let mut stored = Self::stored(seed, 3 * seed + 2);
+        stored.troubles.retain(|trouble| !matches!(trouble, Trouble::PowerCut | Trouble::Settings));
+        stored.troubles.insert(Trouble::Crash);
+        Self { transactions: 0.6, commands: 0.0, routers: 2, is_one_by_one: true, chaos_ms: 12_000, ..stored }
+    }
+
     /// Returns a scenario with sick stores and power cuts, in which nothing may be lost. `number` selects the storage, the kind of
     /// acknowledgement, and whether the nodes are full.
     pub(crate) fn sick_stores(seed: u64, number: u64) -> Self {
