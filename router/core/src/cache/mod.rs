@@ -49,8 +49,8 @@ pub use bulk::{FailedRemoval, Removal, Removed};
 pub use capacity::{Capacity, Estimate, Estimator, Evicted, Evictions, Footprint, Limit, LimitScope, may_evict};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 pub use cluster::poll_state;
-#[cfg(any(test, feature = "mock-cluster"))]
 pub use commit_age::CommitAge;
+#[cfg(any(test, feature = "mock-cluster"))]
 pub use dispatch::mock_cluster;
 pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
