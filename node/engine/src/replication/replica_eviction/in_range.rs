@@ -144,7 +144,8 @@ impl Search<'_> {
     /// Returns whether a space may be evicted from. It is checked for each victim, because a namespace may shrink to
     /// its reservation during the search.
     fn may_evict_from(&self, shared: &Shared, space: u16) -> bool {
-        self.only.map_or_else(|| !self.view.protects(shared, space), |only| only == space)
+        let has_intents = self.view.transactions().is_some_and(|transactions| transactions.number == space);
+        self.only.map_or_else(|| !has_intents && !self.view.protects(shared, space), |only| only == space)
     }
 
     fn is_covered(&self) -> bool {

@@ -10,6 +10,8 @@ use ringhold_model::{
 use super::{calm::settled, world::World};
 use crate::{
     Executed, Now, Outcome,
+    eviction::LargeInUse,
+    table::range::shortage::Shortage,
     tests::{
         holds::{packed, program, replies},
         rig::unlimited,
@@ -217,6 +219,16 @@ fn a_full_node_applies_a_decided_write() {
     prepared.world.put(1, &other, "1");
     prepared.apply(1);
     assert_eq!(prepared.run(1, "get KEY").as_deref(), Ok("$1 1"));
+}
+
+#[test]
+fn a_replica_that_lacks_room_has_no_intent_or_decision_evicted() {
+    let mut prepared = Prepared::new("get KEY", "set KEY 1");
+    assert!(matches!(prepared.step(0, prepared.decide()), Outcome::Committed { .. }));
+    let (engine, shortage) = (&prepared.world.nodes[0].engine, Shortage { space: None, items: 1, bytes: 1 });
+    assert!(!engine.evict_in_range(RangeId(0), shortage, (u64::MAX, LargeInUse::NONE), prepared.world.now()));
+    prepared.apply(0);
+    assert_eq!(prepared.run(0, "get KEY").as_deref(), Ok("$1 1"));
 }
 
 #[test]
