@@ -7,7 +7,7 @@ use ringhold_harness::{
     resp::Client,
     wait,
 };
-use ringhold_model::config::CacheConfig;
+use ringhold_model::{config::CacheConfig, wire::HOLD_MS};
 use serde_json::json;
 
 use crate::shared::Shared;
@@ -228,4 +228,20 @@ async fn memory_usage_sees_the_scripts_own_write() {
         return {before, redis.call('MEMORY', 'USAGE', KEYS[1], 'SAMPLES', 0), redis.call('STRLEN', KEYS[1])}";
     let reply = client.eval(script, "1 k").await;
     assert_eq!(reply, format!("[nil {} 100]", client.call("MEMORY USAGE k").await));
+}
+
+#[tokio::test]
+#[ignore = "large: cargo test-large"]
+async fn a_script_keeps_its_holds_while_it_lists_keys() {
+    const WAIT: &str = "redis.call('SET', 'lock', 'script') while #redis.call('KEYS', 'go') == 0 do end return 1";
+    let (mut client, mut other) = (connect(10).await, connect(10).await);
+    let release = async {
+        wait::until("the script to hold its key for longer than one hold lasts", async || {
+            let mut reader = connect(10).await;
+            tokio::time::timeout(Duration::from_millis(HOLD_MS + 1_000), reader.call("SET lock other")).await.err()
+        })
+        .await;
+        other.call("SET go now").await
+    };
+    assert_eq!(tokio::join!(client.eval(WAIT, "0"), release).0, "1");
 }

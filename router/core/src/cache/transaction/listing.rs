@@ -1,9 +1,14 @@
 //! Lets a script list keys inside its transaction. A listing holds no key and shows only committed ones, so the script's own writes
 //! have to be added to it.
 
+use std::time::Duration;
+
 use ringhold_model::value::Kind;
 
 use super::{Abort, Transaction, buffer::Fetch, entry::Need};
+
+/// The interval at which a long listing checks whether the holds are due for renewal.
+const RENEWAL_CHECK: Duration = Duration::from_millis(100);
 
 impl Transaction<'_> {
     /// Returns each key of a namespace that this attempt may have written, with its type, or `None` if it is missing now.
@@ -27,6 +32,21 @@ impl Transaction<'_> {
             }
         }
         Ok(changed)
+    }
+
+    /// Waits for a listing, and renews the holds meanwhile.
+    ///
+    /// # Errors
+    /// The attempt has ended, and nothing was written.
+    pub async fn while_listing<T>(&mut self, mut listing: impl Future<Output = T> + Unpin) -> Result<T, Abort> {
+        loop {
+            self.renew().await?;
+            match tokio::time::timeout(RENEWAL_CHECK, &mut listing).await {
+                Ok(listed) => return Ok(listed),
+                // Each of the listing's pages has a timeout of its own.
+                Err(_) => self.extend_deadline(),
+            }
+        }
     }
 
     /// Notes a listing whose reply has this size. The script may use each key in it, and gets more time for that.

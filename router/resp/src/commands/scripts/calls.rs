@@ -237,18 +237,21 @@ impl Calls {
         (name, args): (&str, &[Bytes]),
         reply: &mut Reply,
     ) -> Result<(), Stop> {
-        let continues = |(database, _): &(usize, _)| *database == self.database && name == "scan" && args[0] != "0";
-        let own = match self.listing.take().filter(continues) {
+        let is_later_page = name == "scan" && args[0] != "0";
+        let own = match self.listing.take().filter(|(database, _)| *database == self.database && is_later_page) {
             Some((_, own)) => own,
             None => {
                 let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
-                transaction.changed_keys(namespace).await.map_err(Stop::Aborted)?.into_iter().collect()
+                let changed = transaction.changed_keys(namespace).await.map_err(Stop::Aborted)?;
+                // Only a first page adds the keys that the script has stored, so a later one must not hide others of them.
+                changed.into_iter().filter(|(_, kind)| !is_later_page || kind.is_none()).collect()
             }
         };
         let outer = cx.session.replace_settings(self.database, reply.protocol);
-        let result = Box::pin(keyspace::run_after(cx, &own, (name, args), reply)).await;
+        let listing = Box::pin(keyspace::run_after(cx, &own, (name, args), reply));
+        let result = transaction.while_listing(listing).await;
         cx.session.replace_settings(outer.0, outer.1);
-        reply_error(result, reply);
+        reply_error(result.map_err(Stop::Aborted)?, reply);
         self.listing = Some((self.database, own));
         if !self.walk_deadline.has_passed() {
             transaction.note_listing(reply.out.len());

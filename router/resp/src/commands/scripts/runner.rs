@@ -77,7 +77,7 @@ pub(super) async fn run(cx: &mut Context<'_>, eval: Eval<'_>, reply: &mut Reply)
         calls.publish(cx).await;
         if let Err(Stop::Refused(error)) = result {
             let reason = error.text().split_once(' ').map_or("", |(_, reason)| reason);
-            return Err(Error::new(format!("{reason}; it walks the keyspace, so its earlier writes stay")));
+            return Err(Error::new(format!("{reason}; it runs without a transaction, so its earlier writes stay")));
         }
     }
     Ok(())
