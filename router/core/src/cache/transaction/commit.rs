@@ -33,22 +33,20 @@ impl Transaction<'_> {
         }
         let written: Vec<_> = self.holds.keys.iter().filter(|(_, held)| held.is_written).map(|(key, _)| *key).collect();
         let Some(&first) = written.first() else { return self.confirm_reads(&mut versions).await.map(|()| versions) };
-        let anchor = self.anchor_at(first);
         // Even one written key needs an intent while others are confirmed, because its replicas know nothing of its hold.
-        if self.holds.keys.len() > 1 {
-            self.prepare_intents(&written, anchor).await?;
+        if self.holds.keys.len() == 1 {
+            versions[first.0] = self.settle(first, Step::Commit).await?;
+            return Ok(versions);
         }
+        let anchor = self.anchor_at(first);
+        self.prepare_intents(&written, anchor).await?;
         if !FailPoint::WriteBeforeConfirming.is_set() {
             self.confirm_reads(&mut versions).await?;
         }
-        if written.len() == 1 {
-            versions[first.0] = self.settle(first, Step::Commit).await?;
-        } else {
-            self.decide(&written, anchor).await?;
-            let applied = self.apply_intents(&written, &mut versions).await;
-            self.holds = Holds::new();
-            applied.map_err(|failure| Abort::Failed(Failure::unknown(failure.reason)))?;
-        }
+        self.decide(&written, anchor).await?;
+        let applied = self.apply_intents(&written, &mut versions).await;
+        self.holds = Holds::new();
+        applied.map_err(|failure| Abort::Failed(Failure::unknown(failure.reason)))?;
         Ok(versions)
     }
 
