@@ -105,6 +105,11 @@ def transaction(commands: list[bytes]) -> Request:
     return Request(encode("MULTI") + b"".join(commands) + encode("EXEC"), 2 + 2 * len(commands))
 
 
+def transfer(keys: list[bytes], _: bool) -> list[Request]:
+    """Moves one unit from the first key to the second."""
+    return [transaction([encode("DECR", keys[0]), encode("INCR", keys[1])])]
+
+
 def zadd(members: int) -> Callable[[list[bytes], bool], list[Request]]:
     """Gives one of so many members a new score."""
     return pipeline(lambda key: encode("ZADD", key, FRESH, f"member{random.randrange(members)}"))
@@ -153,6 +158,8 @@ COMPARED = [
 HOT_ZADD_400 = Workload("ZADD on one key, 400 clients", HOT_ZADD.keys, HOT_ZADD.requests, True, clients=400)
 SET_100 = Workload("a pipeline of 100 SETs", SMALL, pipeline(set_command(100)), True, batch=100, clients=4)
 MULTI_100 = Workload("100 SETs in MULTI", SMALL, lambda keys, _: [transaction([*map(set_command(100), keys)])], True, batch=100, clients=4)
+INCR_2 = Workload("a pipeline of two INCRs", Keys("account", 100_000), incr, True, batch=2, keys_per_operation=2)
+TRANSFER = Workload("a transfer between two keys", INCR_2.keys, transfer, True, batch=2, keys_per_operation=2)
 HOT_INCR = Workload("INCR on one key", Keys("hot", 1), incr, True, clients=64)
 BUCKET = Workload("a token bucket script", Keys("bucket", 1), pipeline(lambda key: evalsha(TOKEN_BUCKET, key, FRESH)), True, clients=64)
 SHORT_QUEUE = Workload("the same on 100 elements", SHORT_LIST, push_and_pop, True)
