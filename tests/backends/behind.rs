@@ -27,7 +27,7 @@ fn many() -> usize {
 }
 
 /// Starts a cluster whose `memory` backend writes behind to `store`.
-async fn behind(nodes: usize, settings: Settings, store: Backend) -> Cluster {
+pub async fn behind(nodes: usize, settings: Settings, store: Backend) -> Cluster {
     let cluster = start(nodes, through(settings, store)).await;
     let config = json!({"strategy": "write_behind", "max_items": 0, "max_memory": 0});
     cluster.api().patch("/api/cache/config", &config).await.ok();
@@ -39,7 +39,7 @@ async fn status(api: &Api) -> Value {
 }
 
 /// Waits until all pending writes have been flushed to the backend.
-async fn written(api: &Api) {
+pub async fn written(api: &Api) {
     wait::until("the backend to have all", async || {
         let status = status(api).await;
         (status["complete"] == true && status["waiting_items"] == 0).then_some(())
@@ -54,7 +54,7 @@ async fn rows_written(api: &Api) -> u64 {
 }
 
 /// Returns the value that the Redis server stores for a key of the `memory` backend.
-fn there(server: &Server, key: &str) -> Option<Value> {
+pub fn there(server: &Server, key: &str) -> Option<Value> {
     let told = server.ask(&format!("GET ringhold:default@memory:{key}\r\n"))?;
     let row: Value = serde_json::from_str(told.split_once("\r\n")?.1).ok()?;
     Some(row["value"].clone())

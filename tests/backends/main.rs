@@ -29,5 +29,6 @@ mod sealing;
 mod states;
 mod structures;
 mod tiers;
+mod transactions;
 mod urls;
 mod warming;

@@ -28,7 +28,7 @@ async fn start(nodes: usize, backends: Settings) -> Cluster {
     Cluster::start_with(Options { nodes, backends, node, ..Options::for_faults() }).await
 }
 
-async fn encrypt(api: &Api, backend: &str, is_on: bool) {
+pub async fn encrypt(api: &Api, backend: &str, is_on: bool) {
     let change = json!({"encryption_enabled": is_on, "compression_enabled": is_on});
     api.patch(&format!("/api/cache/config?backend={backend}"), &change).await.ok();
 }

@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Starts a cluster whose default backend has this strategy. Its memory caches at most a few values.
-async fn start(nodes: usize, settings: Settings, backend: &str, strategy: &str) -> Cluster {
+pub async fn start(nodes: usize, settings: Settings, backend: &str, strategy: &str) -> Cluster {
     let cluster = start_patient(nodes, settings).await;
     let items_max = if strategy == "write_through" { 4 } else { 0 };
     let (api, config) = (cluster.api(), json!({"strategy": strategy, "max_items": items_max}));
@@ -28,12 +28,12 @@ async fn start(nodes: usize, settings: Settings, backend: &str, strategy: &str) 
     cluster
 }
 
-async fn connect(cluster: &Cluster) -> Client {
+pub async fn connect(cluster: &Cluster) -> Client {
     Client::connect(cluster.redis_addresses()[0]).await
 }
 
 /// Makes each command in turn, and checks its reply.
-async fn expect(client: &mut Client, transcript: &str) {
+pub async fn expect(client: &mut Client, transcript: &str) {
     for (command, reply) in transcript.lines().filter_map(|line| line.trim().split_once(" => ")) {
         assert_eq!(client.call(command).await, reply, "{command}");
     }

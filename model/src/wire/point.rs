@@ -175,6 +175,20 @@ impl Action<'_> {
         matches!(self, Self::Transact { acquires: false, .. })
     }
 
+    /// Returns the id of the transaction if this applies one of its intents. Nothing may refuse that write for good.
+    pub fn decided_transaction(&self) -> Option<u64> {
+        match self {
+            Self::Transact { transaction, step, .. } if matches!(**step, Step::Apply) => Some(*transaction),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this is a transaction's set or delete without conditions, which does not need the key's value.
+    pub fn is_blind_step(&self) -> bool {
+        let Self::Transact { step, .. } = self else { return false };
+        matches!(&**step, Step::Set(NewRecord { when, .. }) | Step::Delete(when) if when.is_empty())
+    }
+
     /// Returns the sequence number of the operation id, or `None` for a read.
     pub const fn n(&self) -> Option<u64> {
         match *self {

@@ -23,8 +23,8 @@ use crate::{
 pub(crate) enum WriteSource {
     /// A write outside a transaction. It is refused if its key is held or its range has a backlog.
     Standalone,
-    /// A transaction's commit on a key that it holds. It is accepted despite a backlog, because a refusal would leave
-    /// the transaction half applied. The limit on the number of holds bounds how far commits can extend the backlog.
+    /// A transaction's commit on a key that it holds. It is accepted despite a backlog, because the transaction
+    /// may be decided already. The limit on the number of holds bounds how far commits can extend the backlog.
     Commit,
 }
 

@@ -74,10 +74,7 @@ impl Engine {
         }
         self.keep_replaced(context, change)?;
         if stores {
-            let growth = self.change_growth(shard, change, existing);
-            // The transaction's steps have passed the quota.
-            let growth = if commit.is_some() { growth.outside_quota() } else { growth };
-            let margin = if decided.is_some() && margin != Margin::Replicas { Margin::Overdraft } else { margin };
+            let (growth, margin) = context.terms_of(op, self.change_growth(shard, change, existing), margin);
             if let Err(shortfall) = self.reserve_room(context, shard, op.hash, &growth, margin)? {
                 return Ok(Err(shortfall));
             }
@@ -153,6 +150,16 @@ impl Engine {
             ran @ Outcome::Ran { .. } => ran.clone(),
             _ => self.outcome(id, result, shard.parts[part].range.copies()),
         })
+    }
+}
+
+impl RequestContext<'_> {
+    /// Returns the terms on which a write reserves its room. A transaction's steps have passed the quota, and a decided write may
+    /// exceed the limit once it has tried to evict.
+    pub(super) fn terms_of(&self, op: &PointOp<'_>, growth: Growth, margin: Margin) -> (Growth, Margin) {
+        let Some(commit) = self.commit_step(op) else { return (growth, margin) };
+        let may_overdraw = commit.is_decided() && margin != Margin::Replicas;
+        (growth.outside_quota(), if may_overdraw { Margin::Overdraft } else { margin })
     }
 }
 

@@ -63,6 +63,7 @@ impl Engine {
             let current = current.map(|at| shard.slots.get(at));
             let charge = current.map_or(0, |slot| (self.shared.charge)(slot.block()));
             let growth = self.growth(current, Some((block, new_charge)));
+            let (growth, margin) = context.terms_of(op, growth, margin);
             if let Err(shortfall) = self.reserve_room(context, &mut shard, op.hash, &growth, margin)? {
                 return Ok(Err(shortfall));
             }

@@ -55,6 +55,9 @@ impl Engine {
         let mut staged = Staged::of(existing.map(|at| Record::of(shard.slots.get(at))));
         let Some(record) = staged.record.take() else { return Ok((staged, None)) };
         staged.is_in_tiers = record.block.is_in_tiers();
+        if op.action.is_blind_step() {
+            return Ok((Staged { record: Some(record), ..staged }, existing));
+        }
         let is_same = |item: &&Item| item.hash == op.hash && Some(item.block.version()) == staged.base;
         let block = match record.block.absent() {
             Some(_) => loaded.iter().find(is_same).ok_or(Fault::Busy)?.block.clone(),

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use ringhold_backends::RowKey;
 use ringhold_engine::{Execution, Item, KeyWrite, Outcome, Presence};
-use ringhold_model::wire::{Action, Fault, PointFrame, PointOp};
+use ringhold_model::wire::{Action, Fault, PointFrame, PointOp, Step};
 use tokio::time::Instant;
 
 use super::{
@@ -153,10 +153,14 @@ impl Serving<'_> {
         }
     }
 
-    /// Loads the value that each operation needs, if only its row has it. The steps under a hold have theirs already.
+    /// Loads the value that each operation needs, if only its row has it. The steps under a hold have theirs already, but a
+    /// repeated commit must find the row that a failed primary has written for it.
     async fn load_for_staging(&self, ops: &[&PointOp<'_>]) -> Vec<Result<Option<Item>, Fault>> {
         let stub = |op: &&PointOp<'_>| {
-            let needs_value = !op.action.continues_transaction();
+            let needs_value = match &op.action {
+                Action::Transact { acquires: false, step, .. } => self.request.retry && matches!(**step, Step::Commit),
+                action => !action.is_blind_step(),
+            };
             needs_value.then(|| self.engine.stub_of(self.location(op), op.key, self.tiering.base.clock.now()))?
         };
         let stubs: Vec<Option<Item>> = ops.iter().map(stub).collect();

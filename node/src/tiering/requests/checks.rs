@@ -62,13 +62,16 @@ impl Serving<'_> {
     /// `BacklogFull` if too many items or bytes are pending, and `BackendDown` if the journal or the local disk is unavailable.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (stores, backend) = (&self.tiering.stores, self.request.backend);
-        if !self.engine.has_room_to_pin(self.location(op)) {
+        // A transaction has passed the limits when it was prepared.
+        let is_limited = op.action.decided_transaction().is_none();
+        if is_limited && !self.engine.has_room_to_pin(self.location(op)) {
             return Err(Fault::BacklogFull);
         }
         if !self.store.is_shared() {
             return self.check_disk();
         }
-        if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
+        if is_limited
+            && !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
             && !self.engine.is_dirty(self.location(op))
         {
             return Err(Fault::BacklogFull);

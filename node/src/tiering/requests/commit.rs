@@ -114,7 +114,7 @@ impl Serving<'_> {
                 Err(fault) => failures[at] = Some(Outcome::Failed(fault)),
             }
         }
-        let kept = self.put_rows(rows, &mut failures).await;
+        let kept = self.put_rows(ops, rows, &mut failures).await;
         let removed = self.remove_first((ops, path), &stamps, removals, &mut failures).await;
         let mut outcomes = self.commit_in_engine(changes, &failures).await;
         if path == WritePath::Tiers {
@@ -143,7 +143,8 @@ impl Serving<'_> {
         let plan = self.plan(op, staged.intent, path);
         self.before_write(op, plan);
         let Some(plain) = staged.change.plain().cloned() else {
-            return Ok(match path.has_row() {
+            // An intent records its removal already, and a full store would refuse a row for that.
+            return Ok(match path.has_row() && op.action.decided_transaction().is_none() {
                 true => Before::Put(self.removal_row(op, stamp, staged.maker(), path)?),
                 false if plan.removes_row => Before::Remove(None),
                 false => Before::Nothing,

@@ -1,6 +1,7 @@
 //! Prepares a transaction's writes to stored items. After the decision no write may be refused, so whatever can be foreseen is
 //! checked here.
 
+use ringhold_backends::Error;
 use ringhold_engine::{KeyWrite, Outcome};
 use ringhold_model::{
     Version,
@@ -31,9 +32,12 @@ impl Serving<'_> {
         match path {
             _ if !change.has_effect() => return Ok(()),
             WritePath::Behind => self.check_behind(op)?,
-            // A full disk still takes removals.
-            _ if stores_row || (self.space.is_shared && self.plan(op, intent, path).removes_row) => {
-                self.check_disk()?
+            _ if stores_row => self.check_disk()?,
+            // A store that is full still takes removals.
+            _ if self.space.is_shared && self.plan(op, intent, path).removes_row => {
+                if let Some(outage) = self.store.check_available().err().filter(Error::is_outage) {
+                    return Err(fault_of(self.store.backend(), outage, true));
+                }
             }
             _ => {}
         }

@@ -3,7 +3,7 @@
 
 use std::{collections::HashSet, time::Duration};
 
-use ringhold_backends::{Maker, Put, Row, RowKey, Stamp, WriteKind};
+use ringhold_backends::{Error, Maker, Put, Row, RowKey, Stamp, WriteKind};
 use ringhold_engine::{Execution, Outcome, Overwrite, Prepared, Presence};
 use ringhold_model::{
     Version,
@@ -135,7 +135,7 @@ impl Serving<'_> {
                 (Prepared::Known, _) => {}
             }
         }
-        let kept = self.put_rows(rows, &mut outcomes).await;
+        let kept = self.put_rows(ops, rows, &mut outcomes).await;
         let removed = self.remove_first((ops, write_path), &stamps, removals, &mut outcomes).await;
         let going: Vec<usize> = (0..ops.len()).filter(|at| outcomes[*at].is_none()).collect();
         let request = self.request_with(going.iter().map(|at| staged[*at].clone()).collect());
@@ -236,7 +236,12 @@ impl Serving<'_> {
 
     /// Writes rows to the backend. Returns the indexes of the writes whose rows were stored, and sets the outcome of
     /// the others to the failure.
-    pub(super) async fn put_rows(&self, rows: Vec<(usize, Row)>, outcomes: &mut [Option<Outcome>]) -> HashSet<usize> {
+    pub(super) async fn put_rows(
+        &self,
+        ops: &[PointOp<'_>],
+        rows: Vec<(usize, Row)>,
+        outcomes: &mut [Option<Outcome>],
+    ) -> HashSet<usize> {
         let (positions, rows): (Vec<usize>, Vec<Row>) = rows.into_iter().unzip();
         if rows.is_empty() {
             return HashSet::new();
@@ -255,7 +260,13 @@ impl Serving<'_> {
                 // The backend has a newer row, so another node must have become the primary. `Busy` makes the router
                 // retry.
                 Put::Outdated => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
-                Put::Refused(error) => outcomes[at] = Some(failed(error)),
+                Put::Refused(error) => {
+                    if let (Error::Unfit(_), Some(transaction)) = (&error, ops[at].action.decided_transaction()) {
+                        tracing::warn!(%error, "the backend rejects an item of a committed transaction, which is evicted instead");
+                        self.engine.void_intent(ops[at].hash, transaction);
+                    }
+                    outcomes[at] = Some(failed(error));
+                }
             }
         }
         kept
