@@ -20,7 +20,7 @@ use crate::{
 
 const CANARY: &str = "canary-in-a-mine";
 
-async fn start(nodes: usize, backends: Settings) -> Cluster {
+pub async fn start(nodes: usize, backends: Settings) -> Cluster {
     let node = |node: &mut ringhold_node::Options| {
         node.sealing.keys = Keys::parse(&"07".repeat(32)).expect("a key");
         node.row_format = Format::Msgpack;

@@ -3,10 +3,11 @@
 use ringhold_harness::server::Server;
 use ringhold_model::config::Backend;
 use ringhold_node::backend::Settings;
+use serde_json::json;
 
 use crate::{
     behind::{behind, there, written},
-    sealing::encrypt,
+    sealing,
     structures::{connect, expect, start},
 };
 
@@ -34,7 +35,7 @@ async fn an_item_that_a_constraint_rejects_after_the_decision_is_evicted() {
     expect(&mut client, "MSET good old bad old => OK").await;
     server.tell_postgres("ALTER TABLE ringhold_items ADD CONSTRAINT good CHECK (item_key <> 'bad') NOT VALID");
     let reply = client.call("MSET good new bad new").await;
-    assert!(reply.starts_with('-') && reply.contains("may"), "{reply}");
+    assert!(reply.ends_with("it is unknown whether the command was done"), "{reply}");
     expect(&mut client, "MGET good bad => [new nil]").await;
 }
 
@@ -59,9 +60,10 @@ async fn a_transaction_that_has_begun_below_the_backlog_limit_may_exceed_it() {
 #[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
 async fn overwriting_or_removing_several_keys_reads_none_of_their_rows() {
     let server = Server::redis().await;
-    let cluster = start(2, server.settings.clone(), "redis", "lru").await;
+    let cluster = sealing::start(2, server.settings.clone()).await;
+    cluster.api().patch("/api/cache/config", &json!({"default_backend": "redis"})).await.ok();
+    sealing::encrypt(&cluster.api(), "redis", true).await;
     let mut client = connect(&cluster).await;
-    encrypt(&cluster.api(), "redis", true).await;
     expect(&mut client, "MSET a 1 b 2 c 3 d 4 => OK").await;
     for key in ["a", "c"] {
         server.ask(&format!("SETRANGE ringhold:default:{key} 100 !!!!\r\n")).unwrap();

@@ -111,20 +111,19 @@ async fn invalid_operations_are_listed_by_index() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
+async fn a_transaction_may_have_any_number_of_keys_but_only_one_backend() {
     let router = |router: &mut ringhold_router::Options| {
         router.limits.batch_items = 2_000;
         router.request_timeout = ringhold_harness::wait::TIMEOUT;
     };
     let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
-    let (api, set) = (cluster.api(), json!({"op": "set", "key": "k", "value": 1}));
-    let sets = |count| (0..count).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect::<Value>();
-    let mixed = json!([set, {"op": "get", "key": "b", "backend": "file"}]);
-    for (operations, reason) in [(mixed, "`file`"), (sets(1_001), "more than 1000 keys")] {
-        let fault = transact(&api, operations).await.refused(422, "validation_error")["detail"][0].to_string();
-        assert!(fault.contains("cannot be isolated") && fault.contains(reason), "{fault}");
-        assert_eq!((api.value("k").await, api.value("k0").await), (None, None));
-    }
+    let api = cluster.api();
+    let mixed = json!([{"op": "set", "key": "k", "value": 1}, {"op": "get", "key": "b", "backend": "file"}]);
+    let fault = transact(&api, mixed).await.refused(422, "validation_error")["detail"][0].to_string();
+    assert!(fault.contains("cannot be isolated") && fault.contains("`file`"), "{fault}");
+    assert_eq!(api.value("k").await, None);
+    transact(&api, (0..1_001).map(|n| json!({"op": "set", "key": format!("k{n}"), "value": n})).collect()).await.ok();
+    assert_eq!(api.value("k1000").await, Some(json!(1_000)));
 }
 
 #[tokio::test]

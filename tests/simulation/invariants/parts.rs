@@ -12,7 +12,8 @@ use crate::{
 
 pub(super) fn check(world: &World, running: &[Running<'_>]) -> Option<String> {
     // The engine alone cannot show an item whose value is only in its store.
-    if world.scenario.transactions == 0.0 || world.scenario.storage.is_some() || first_loss_ms(world).is_some() {
+    let is_checked = world.scenario.transactions > 0.0 && world.scenario.storage.is_none();
+    if !is_checked || world.state().ranges.is_empty() || first_loss_ms(world).is_some() {
         return None;
     }
     let shown: Vec<Vec<String>> = (0..ACCOUNTS).map(|account| shown(world, running, account)).collect();
