@@ -16,7 +16,9 @@ use crate::{
 };
 
 /// The fail points that hardly any seed detects, each with the file of the unit test that covers it instead.
-const ELSEWHERE: [(FailPoint, &str); 4] = [
+const ELSEWHERE: [(FailPoint, &str); 6] = [
+    (AbortBesideHold, "node/engine/src/tests/cluster/intents.rs"),
+    (WritesIgnoreIntents, "node/engine/src/tests/cluster/intents.rs"),
     (ForgetUnseenWrites, "node/engine/src/tests/cluster/tiers.rs"),
     (ServeRetainedRecords, "node/engine/src/tests/cluster/retained.rs"),
     (WriteWithoutLease, "node/engine/src/tests/cluster/leases.rs"),

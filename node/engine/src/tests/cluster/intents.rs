@@ -1,9 +1,12 @@
 //! Tests intents and decisions through changes of primary (rules S8 to S10).
 
+use std::thread;
+
 use ringhold_model::{
     RangeId,
     cluster::{Command, Reply},
     config::CacheConfig,
+    fail_point::FailPoint,
     wire::{Action, Anchor, Decision, DecisionRequest, Fault, HOLD_MS, Step},
 };
 
@@ -139,6 +142,33 @@ fn an_intent_blocks_its_key_at_every_replica_until_it_is_released() {
     assert!(prepared.world.nodes.iter().all(|node| !node.engine.has_transactions()));
 }
 
+/// Asserts that a rule holds, and that it is broken with its fail point.
+fn holds_only_without(point: FailPoint, holds: fn() -> bool) {
+    assert!(holds());
+    let broken = thread::spawn(move || {
+        point.set();
+        !holds()
+    });
+    assert!(broken.join().unwrap() || !cfg!(debug_assertions), "the rule is off, and nothing came of it");
+}
+
+#[test]
+fn a_plain_write_waits_for_an_intent_that_has_no_hold() {
+    holds_only_without(FailPoint::WritesIgnoreIntents, || {
+        let mut prepared = Prepared::new("set KEY 1", "incr KEY");
+        prepared.change_primary();
+        let delete = Action::Delete { n: prepared.world.n(), when: Vec::new() };
+        matches!(prepared.deliver(1, delete), Outcome::Failed(Fault::Held))
+    });
+}
+
+#[test]
+fn a_transaction_is_open_while_its_anchor_is_held() {
+    holds_only_without(FailPoint::AbortBesideHold, || {
+        Prepared::new("get KEY", "set KEY 1").decision_after(0, 0) == Decision::Open
+    });
+}
+
 #[test]
 fn a_release_that_preceded_the_intent_leaves_it_alone() {
     let mut prepared = Prepared::new("set KEY 1", "incr KEY");
@@ -151,7 +181,6 @@ fn a_release_that_preceded_the_intent_leaves_it_alone() {
 #[test]
 fn no_decision_follows_the_answer_that_a_transaction_is_aborted() {
     let mut prepared = Prepared::new("get KEY", "set KEY 1");
-    assert_eq!(prepared.decision_after(0, 0), Decision::Open);
     assert_eq!(prepared.decision_after(1, 0), Decision::Open, "a replica cannot tell");
     assert_eq!(prepared.decision_after(0, HOLD_MS), Decision::Aborted);
     assert!(matches!(prepared.step(0, prepared.decide()), Outcome::Failed(Fault::HoldLost)));
