@@ -14,10 +14,9 @@ fn is_out_of_memory(reply: &str) -> bool {
     reply.starts_with("-OOM") && reply.contains("RINGHOLD_ROUTER_MEMORY") && reply.contains("nothing was changed")
 }
 
-/// Returns a transaction that builds many bitmaps of 1 MB. The router runs it, because one command has two keys.
+/// Returns a transaction of more keys than can be held, each of which builds a bitmap of 1 MB.
 fn bitmaps() -> String {
-    let commands: String = (0..1_100).map(|n| format!("SETBIT seen:{n} 8000000 1\n")).collect();
-    format!("MULTI\n{commands}COPY seen:0 copy\nEXEC")
+    format!("MULTI\n{}EXEC", (0..1_100).map(|n| format!("SETBIT seen:{n} 8000000 1\n")).collect::<String>())
 }
 
 #[tokio::test]
