@@ -3,9 +3,10 @@
 use futures_util::future::join_all;
 use reqwest::Method;
 use ringhold_harness::{events::Events, resp::Client, wait};
+use ringhold_model::FeatureLevel;
 use serde_json::json;
 
-use super::{cluster, cluster_with_timeout, figures, tenant};
+use super::{cluster, cluster_at, cluster_with_timeout, figures, tenant};
 use crate::{access::admin, redis::login::Login};
 
 const BUDGET: usize = 48 << 20;
@@ -14,14 +15,15 @@ fn is_out_of_memory(reply: &str) -> bool {
     reply.starts_with("-OOM") && reply.contains("RINGHOLD_ROUTER_MEMORY") && reply.contains("nothing was changed")
 }
 
-/// Returns a transaction of more keys than can be held, each of which builds a bitmap of 1 MB.
+/// Returns a transaction of more than 1,000 keys, each of which builds a bitmap of 1 MB.
 fn bitmaps() -> String {
     format!("MULTI\n{}EXEC", (0..1_100).map(|n| format!("SETBIT seen:{n} 8000000 1\n")).collect::<String>())
 }
 
 #[tokio::test]
 async fn a_small_transaction_that_builds_too_much_is_refused_whole() {
-    let cluster = cluster::<BUDGET>().await;
+    // Only during an upgrade does the router build these values, instead of their owners.
+    let cluster = cluster_at::<BUDGET, { wait::TIMEOUT.as_secs() }>(FeatureLevel::OLDEST).await;
     let mut team = tenant(&cluster, "team").await;
     let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
     assert!(is_out_of_memory(&reply), "{reply:.200}");

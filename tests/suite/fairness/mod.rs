@@ -11,6 +11,7 @@ use ringhold_harness::{
     cluster::{Cluster, Options},
     resp::Client,
 };
+use ringhold_model::FeatureLevel;
 use serde_json::json;
 
 use crate::{
@@ -24,13 +25,17 @@ async fn cluster<const MEMORY: usize>() -> Cluster {
 }
 
 async fn cluster_with_timeout<const MEMORY: usize, const SECONDS: u64>() -> Cluster {
+    cluster_at::<MEMORY, SECONDS>(FeatureLevel::CURRENT).await
+}
+
+async fn cluster_at<const MEMORY: usize, const SECONDS: u64>(level: FeatureLevel) -> Cluster {
     let router = |router: &mut ringhold_router::Options| {
         require_credentials(router);
         (router.workers, router.memory_bytes) = (1, MEMORY);
         router.request_timeout = std::time::Duration::from_secs(SECONDS);
     };
     let config = ringhold_model::config::CacheConfig { max_memory: 0, max_items: 0, ..Default::default() };
-    let cluster = Cluster::start_with(Options { nodes: 1, router, config, ..Options::default() }).await;
+    let cluster = Cluster::start_with(Options { nodes: 1, router, config, level, ..Options::default() }).await;
     Client::admin(&cluster).await;
     cluster
 }
