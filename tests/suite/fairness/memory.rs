@@ -15,14 +15,14 @@ fn is_out_of_memory(reply: &str) -> bool {
     reply.starts_with("-OOM") && reply.contains("RINGHOLD_ROUTER_MEMORY") && reply.contains("nothing was changed")
 }
 
-/// Returns a transaction of more than 1,000 keys, each of which builds a bitmap of 1 MB.
+/// Returns a transaction of more than 1,000 keys, each of which builds a bitmap of 1 MB. Only during an upgrade does the router
+/// build them, instead of their owners.
 fn bitmaps() -> String {
     format!("MULTI\n{}EXEC", (0..1_100).map(|n| format!("SETBIT seen:{n} 8000000 1\n")).collect::<String>())
 }
 
 #[tokio::test]
 async fn a_small_transaction_that_builds_too_much_is_refused_whole() {
-    // Only during an upgrade does the router build these values, instead of their owners.
     let cluster = cluster_at::<BUDGET, { wait::TIMEOUT.as_secs() }>(FeatureLevel::OLDEST).await;
     let mut team = tenant(&cluster, "team").await;
     let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
@@ -32,7 +32,7 @@ async fn a_small_transaction_that_builds_too_much_is_refused_whole() {
 
 #[tokio::test]
 async fn a_transaction_stops_building_when_it_exceeds_its_quota() {
-    let cluster = cluster::<0>().await;
+    let cluster = cluster_at::<0, { wait::TIMEOUT.as_secs() }>(FeatureLevel::OLDEST).await;
     let mut team = tenant(&cluster, "team").await;
     let quota =
         admin(&cluster).request(Method::PUT, "/api/namespaces/team/quota").json(&json!({"max_memory": 10_000_000}));

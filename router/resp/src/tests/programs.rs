@@ -6,6 +6,7 @@ use ringhold_model::{
     FeatureLevel, Version,
     cluster::{ConfigRecord, Plan},
     config::{CacheConfig, Strategy},
+    fail_point::FailPoint,
     wire::{Action, Condition, Conflict, Fault, Method, Pick, PointOp, PointResult, Step},
 };
 use ringhold_router_core::cache::mock_cluster::{Answer, Asked, MockCluster, SPACE, alike, each};
@@ -33,7 +34,9 @@ fn ran(op: &PointOp<'_>) -> PointResult<'static> {
         Action::Query(_) | Action::Run { .. } => ran,
         Action::Transact { step, .. } => match **step {
             Step::Run(_) => ran,
-            Step::Commit => PointResult::Committed { version: None, has_written: true },
+            Step::Commit | Step::Decide { .. } | Step::Apply => {
+                PointResult::Committed { version: None, has_written: true }
+            }
             Step::Read { .. } => stored(&PointOp { action: Action::Get, ..op.clone() }),
             Step::Set(ref record) => {
                 stored(&PointOp { action: Action::Set { n: 0, record: record.clone() }, ..op.clone() })
@@ -45,14 +48,17 @@ fn ran(op: &PointOp<'_>) -> PointResult<'static> {
     }
 }
 
-/// Describes each request to node 1 by its operations, each written as the action's name followed by the key.
-fn requests(mock: &MockCluster) -> Vec<String> {
-    let word = |op: &PointOp<'_>| match &op.action {
-        Action::Transact { step, .. } => {
-            format!("{step:?}").split(['(', ' ']).next().unwrap_or_default().to_owned() + op.key
-        }
-        action => format!("{action:?}").split(['(', ' ']).next().unwrap_or_default().to_owned() + op.key,
+/// Describes an operation by its action's name, followed by the key.
+fn word(op: &PointOp<'_>) -> String {
+    let action = match &op.action {
+        Action::Transact { step, .. } => format!("{step:?}"),
+        action => format!("{action:?}"),
     };
+    action.split(['(', ' ']).next().unwrap_or_default().to_owned() + op.key
+}
+
+/// Describes each request to node 1 by its operations.
+fn requests(mock: &MockCluster) -> Vec<String> {
     let words = |asked: &Asked| {
         let mut words: Vec<String> = asked.point().ops.iter().map(word).collect();
         words.sort();
@@ -69,48 +75,68 @@ async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
     let start = tokio::time::Instant::now();
     let replies = replies_to(
         &mock,
-        "HGETALL a\r\nMGET b c\r\nZADD d 1 x\r\nDEL e f\r\nGET g\r\nEXPIRETIME g\r\nSPOP h\r\nSET i 1\r\n",
+        "HGETALL a\r\nMGET b c\r\nZADD d 1 x\r\nDEL e\r\nGET g\r\nEXPIRETIME g\r\nSPOP h\r\nSET i 1\r\n",
     )
     .await;
-    assert_eq!(replies, ":7\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:7\r\n:2\r\n$1\r\n1\r\n:7\r\n:7\r\n+OK\r\n");
+    assert_eq!(replies, ":7\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:7\r\n:1\r\n$1\r\n1\r\n:7\r\n:7\r\n+OK\r\n");
     assert!(start.elapsed() < Duration::from_millis(20), "{:?}", start.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
+async fn a_transaction_takes_one_round_trip_on_one_key_and_four_on_several() {
     let mock = cluster(&[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
-    replies_to(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\nRENAME a b\r\n").await;
-    assert_eq!(
-        requests(&mock),
-        ["Runa", "Runa Runb", "Commita Commitb", "Holdb Reada", "Deletea Namea Nameb Setb", "Commitb", "Commita"]
-    );
+    replies_to(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
+    assert_eq!(requests(&mock), ["Runa", "Runa Runb", "Preparea Prepareb", "Decidea", "Applya Applyb"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_that_is_only_read_is_committed_before_the_written_one() {
+async fn a_key_that_is_only_read_is_confirmed_between_the_intent_and_the_decision() {
     let mock = cluster(&[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
     replies_to(&mock, "COPY a b REPLACE\r\n").await;
-    assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Commita", "Commitb"]);
+    assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Prepareb", "Commita", "Decideb", "Applyb"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_hold_is_retried_silently_unless_a_part_was_applied() {
-    for (lost, expected) in
-        [(&["a", "b"][..], "*2\r\n:7\r\n:7\r\n"), (&["b"], "unknown whether the command was done\r\n")]
-    {
-        let (mock, mut commits) = (cluster(&[1]), 0);
+async fn a_hold_that_is_lost_before_the_decision_is_retried_silently() {
+    for lost in ["Prepareb", "Decidea"] {
+        let (mock, mut is_first) = (cluster(&[1]), true);
         mock.script(1, move |asked| {
-            let is_commit =
-                matches!(&asked.point().ops[0].action, Action::Transact { step, .. } if **step == Step::Commit);
-            commits += usize::from(is_commit);
-            let is_lost = |op: &PointOp<'_>| is_commit && commits == 1 && lost.contains(&op.key);
+            let is_hit = asked.point().ops.iter().any(|op| word(op) == lost) && std::mem::take(&mut is_first);
+            let is_lost = |op: &PointOp<'_>| is_hit && word(op) == lost;
             Answer::Now(each(asked, |op| if is_lost(op) { PointResult::Failed(Fault::HoldLost) } else { ran(op) }))
         });
         let replies = replies_to(&mock, "MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
-        assert!(replies.ends_with(expected), "{replies}");
+        assert!(replies.ends_with("*2\r\n:7\r\n:7\r\n"), "{lost}: {replies}");
+        let count = |request| requests(&mock).iter().filter(|asked| *asked == request).count();
+        assert_eq!((count("Runa Runb"), count("Applya Applyb")), (2, 1), "{lost}");
     }
+}
+
+/// Returns whether a transaction sends anything else after a decision whose outcome it does not learn.
+fn goes_on_after_an_unknown_decision() -> bool {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    runtime.block_on(async {
+        let mock = cluster(&[1]);
+        mock.script(1, |asked| {
+            let is_decision = |op: &PointOp<'_>| word(op) == "Decidea";
+            Answer::Now(each(asked, |op| if is_decision(op) { PointResult::Failed(Fault::Unknown) } else { ran(op) }))
+        });
+        let replies = replies_to(&mock, "MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
+        assert!(replies.ends_with("unknown whether the command was done\r\n"), "{replies}");
+        requests(&mock).last().unwrap() != "Decidea"
+    })
+}
+
+#[test]
+fn no_key_is_released_while_the_decision_is_unknown() {
+    assert!(!goes_on_after_an_unknown_decision());
+    let broken = std::thread::spawn(|| {
+        FailPoint::ReleaseAfterDeciding.set();
+        goes_on_after_an_unknown_decision()
+    });
+    assert!(broken.join().unwrap() || !cfg!(debug_assertions), "the rule is off, and nothing came of it");
 }
 
 #[tokio::test(start_paused = true)]

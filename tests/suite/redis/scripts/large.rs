@@ -158,6 +158,7 @@ async fn a_busy_key_stays_the_same_item() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_script_that_scans_and_deletes_counts_each_key_once() {
     let mut client = connect(5).await;
     store_pages(&mut client, 3_000).await;
