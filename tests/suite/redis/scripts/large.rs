@@ -175,6 +175,7 @@ async fn a_script_that_scans_and_deletes_counts_each_key_once() {
 }
 
 #[tokio::test]
+#[ignore = "large: cargo test-large"]
 async fn a_script_on_more_keys_than_fit_together_is_refused_as_a_whole() {
     let config = CacheConfig { max_items: 1_000, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..patient() }).await;
