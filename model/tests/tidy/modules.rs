@@ -33,7 +33,9 @@ const NODE: Layers = &[
     &["options"],
     &["diagnostics"],
     &["node"],
-    &["housekeeping", "leaving", "metrics", "rpc"],
+    &["leaving", "metrics", "rpc"],
+    &["resolver"],
+    &["housekeeping"],
     &["health"],
     &["service", "simulated"],
 ];

@@ -7,7 +7,7 @@ use ringhold_model::{
 
 use super::{
     context::{RequestContext, Waits},
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
     write::WriteKind,
 };
 use crate::table::{Engine, Outcome};

@@ -18,7 +18,7 @@ use super::{
     lookups::Lookups,
     naming::edit_names,
     stage::Stage,
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::Block,

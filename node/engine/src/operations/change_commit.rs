@@ -11,7 +11,7 @@ use super::{
     commit::ReadyToApply,
     context::{RequestContext, Waits},
     room::{Growth, Shortfall},
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::Margin,

@@ -13,7 +13,7 @@ use ringhold_model::{
 use super::{
     admission::WriteSource,
     context::{RequestContext, Waits},
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::{Block, RecordLocation},

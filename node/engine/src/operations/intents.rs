@@ -7,7 +7,7 @@ use ringhold_model::{
 
 use super::{
     context::{RequestContext, Waits},
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::Block,
@@ -97,6 +97,12 @@ impl Engine {
 }
 
 impl Shard {
+    /// Returns the slot of a held key's record. One that was staged counts even if it has expired since.
+    pub(super) fn held_record(&self, context: &RequestContext<'_>, op: &PointOp<'_>, staged: &Staged) -> Option<u32> {
+        let found = self.find_current(context.info.number, op.hash, op.key.as_bytes());
+        found.filter(|at| staged.base.is_some() || self.is_live(self.slots.get(*at), context.now.mono_ms))
+    }
+
     /// Rebuilds the staged write of a key from its intent. Also returns whether its space has been cleared since.
     pub(super) fn staged_by_intent(
         &self,

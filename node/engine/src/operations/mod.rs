@@ -57,6 +57,7 @@ mod stored_copy;
 mod superseded;
 mod transact;
 mod transact_commit;
+mod transaction_step;
 pub(super) mod turns;
 pub(super) mod values;
 pub(super) mod work;

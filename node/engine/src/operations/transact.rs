@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ringhold_model::{
-    OpId, RouterId,
+    RouterId,
     wire::{Allotted, Fault, GRANT_MIN_MS, HOLD_MS, PointOp, Step},
 };
 
@@ -14,27 +14,12 @@ use super::{
     lookups::Lookups,
     room::Shortfall,
     stage::Stage,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::{Budget, Margin},
     table::{Engine, Hold, Outcome, Reservation, Shard, Shared, Staged},
 };
-
-/// A step with the transaction that it belongs to.
-#[derive(Clone, Copy)]
-pub(crate) struct TransactionStep<'a> {
-    pub id: OpId,
-    pub transaction: u64,
-    pub acquires: bool,
-    pub step: &'a Step<'a>,
-}
-
-impl TransactionStep<'_> {
-    /// Whether this is the next step of the transaction that has this hold.
-    pub(super) fn continues(&self, hold: &Hold, op: &PointOp<'_>) -> bool {
-        hold.owner == (self.id.router, self.transaction) && *hold.key == *op.key && self.id.n > hold.last_n
-    }
-}
 
 impl Shard {
     /// Renews all holds of a transaction. Fails at the first one that a [`Step::Hold`] could not renew either.

@@ -2,32 +2,20 @@
 
 use ringhold_model::{
     events::EventNames,
-    wire::{Fault, PointOp, Step},
+    wire::{Fault, PointOp},
 };
 
 use super::{
     admission::WriteSource,
     commit::ReadyToApply,
     context::{RequestContext, Waits},
-    transact::TransactionStep,
+    transaction_step::TransactionStep,
 };
 use crate::{
     records::Margin,
     replica::OpResult,
-    table::{Difference, Engine, Hold, Outcome, Record, Shard, Shared, Staged},
+    table::{Difference, Engine, Outcome, Record, Shard, Shared, Staged},
 };
-
-impl TransactionStep<'_> {
-    /// Whether the transaction has been decided, so that nothing may refuse this write for good.
-    pub(super) const fn is_decided(&self) -> bool {
-        matches!(self.step, Step::Apply)
-    }
-
-    /// Whether this commit ends that hold. A node applies an intent under another router id than the hold's.
-    pub(super) fn ends(&self, hold: &Hold, op: &PointOp<'_>) -> bool {
-        if self.is_decided() { hold.owner.1 == self.transaction } else { self.continues(hold, op) }
-    }
-}
 
 impl Shard {
     /// Returns what a commit applies, and the slot of the record that it replaces. Returns `None` if its intent has been applied.
@@ -67,12 +55,6 @@ impl Shard {
             context.check_replicas(&self.parts[self.part_index(shared, op.hash)].range)?;
         }
         Ok(Some((staged, existing)))
-    }
-
-    /// Returns the slot of a held key's record. One that was staged counts even if it has expired since.
-    pub(super) fn held_record(&self, context: &RequestContext<'_>, op: &PointOp<'_>, staged: &Staged) -> Option<u32> {
-        let found = self.find_current(context.info.number, op.hash, op.key.as_bytes());
-        found.filter(|at| staged.base.is_some() || self.is_live(self.slots.get(*at), context.now.mono_ms))
     }
 
     /// Removes the intent of a write that has just been ordered, if it had one. The response waits for that too.

@@ -4,7 +4,7 @@
 //! hold is granted only to the head of the queue, so a stream of transactions starves neither other transactions nor
 //! plain operations.
 //!
-//! An [intent](super::intents) blocks its key like a hold, but at every replica, and until its record is removed (rule S8).
+//! An [intent](super::intent_record) blocks its key like a hold, but at every replica, and until its record is removed (rule S8).
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,7 +15,7 @@ use std::{
 use ringhold_model::{RouterId, fail_point::FailPoint, wire::Fault};
 
 use super::{
-    intents::IntentHead,
+    intent_record::IntentHead,
     overwrites::ReservedOverwrite,
     quota::Allowance,
     range::{Commit, Tickets, Waiters, Wakeups},

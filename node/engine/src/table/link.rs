@@ -3,9 +3,12 @@
 //! These functions create no effects. The caller orders the change through `order`, or has received it from the
 //! primary.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use ringhold_model::key::TRANSACTIONS_NAMESPACE;
 
 use super::{
+    intent_record::{INTENT_KEY, IntentHead},
     jobs::relisting::Relisting,
     range::{record::Record, sums::Counted},
     shard::{Shard, Shared},
@@ -317,6 +320,23 @@ impl Shard {
         if deadline < self.next_due {
             self.next_due = deadline;
             shared.next_due.lower(deadline);
+        }
+    }
+
+    /// Blocks a key because a record of the internal space has been stored, if that is an intent.
+    #[cold]
+    fn note_intent(&mut self, shared: &Shared, hash: u64, block: &Block) {
+        if let Some(head) = IntentHead::read(block) {
+            shared.has_tiers.fetch_or(head.names_tiers, Relaxed);
+            self.holds.set_intent(hash, Some(head));
+        }
+    }
+
+    /// Frees a key because a record of the internal space has been removed, if that was an intent.
+    #[cold]
+    fn note_intent_removal(&mut self, hash: u64, block: &Block) {
+        if block.key() == INTENT_KEY {
+            self.holds.set_intent(hash, None);
         }
     }
 }

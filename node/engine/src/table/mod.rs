@@ -41,6 +41,7 @@ pub(super) mod feed;
 pub(super) mod fences;
 pub(super) mod field_expiry;
 pub(super) mod holds;
+pub(super) mod intent_record;
 pub(super) mod intents;
 pub(super) mod invalidations;
 mod jobs;
@@ -81,7 +82,7 @@ pub(crate) use self::{
     dictionaries::{CurrentDictionary, Dictionaries},
     field_expiry::can_expire_fields,
     holds::{Hold, Reservation, TURN_MS},
-    intents::{IntendedWrite, Intent, IntentHead},
+    intent_record::{IntendedWrite, Intent, IntentHead},
     jobs::{
         adviser::AdviserState,
         relisting::*,

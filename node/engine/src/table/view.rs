@@ -107,7 +107,7 @@ impl View {
         self.spaces.get(self.usual)
     }
 
-    /// Returns the space of the [intents and decisions](super::intents), which every view of a formed cluster has.
+    /// Returns the space of the [intents and decisions](super::intent_record), which every view of a formed cluster has.
     pub(crate) fn transactions(&self) -> Option<&SpaceInfo> {
         self.spaces.last().map(Arc::as_ref)
     }

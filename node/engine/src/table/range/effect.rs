@@ -2,7 +2,7 @@
 //! commands (rule S2).
 
 use bytes::Bytes;
-use ringhold_model::{Generation, NamespaceId, Version, config::Backend};
+use ringhold_model::{Generation, NamespaceId, Version, config::Backend, key::TRANSACTIONS_NAMESPACE};
 
 use super::{
     delta::{Delta, Unapplied},
@@ -14,6 +14,7 @@ use crate::{
         KeptReply, Keyed, OpResult,
         message::{ChangeRef, EffectRef, OpRecord, RepliedChange},
     },
+    table::intent_record::INTENT_KEY,
     table::{Dictionaries, stored_replies::StoredReplies},
 };
 
@@ -91,6 +92,11 @@ impl Effect {
             self.reply = stored.reply_of(id).map(|(_, reply)| Box::new(ForRetries::Reply(reply)));
         }
         self
+    }
+
+    /// Returns whether the effect stores or removes an intent.
+    pub(crate) fn is_of_intent(&self) -> bool {
+        self.namespace == TRANSACTIONS_NAMESPACE && self.key() == INTENT_KEY.as_bytes()
     }
 
     /// Returns whether the effect prepares, decides or commits a multi-key transaction.
