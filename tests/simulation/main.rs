@@ -189,7 +189,7 @@ fn transactions_under_faults_are_whole_and_serializable() {
     all_serve(runner::TRANSACTIONS);
 }
 
-/// The same holds for items that are written through or behind.
+/// Under any faults, transactions on items that are written through or behind are all or nothing, and serializable.
 #[test]
 fn transactions_on_stored_items_are_whole_and_serializable() {
     all_serve(runner::STORED_TRANSACTIONS);
