@@ -86,8 +86,12 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
     let media_type = if arguments.format == ExportFormat::Ndjson { NDJSON } else { JSON };
     let mut response = client.open_stream(client.request(Method::GET, &path), &[media_type]).await?;
     let mut next = client.next_chunk(&mut response).await?;
+    // A router sends spaces while it searches for the first item.
+    while next.as_ref().is_some_and(|chunk| chunk.as_ref().trim_ascii_start().is_empty()) {
+        next = client.next_chunk(&mut response).await?;
+    }
     let first = next.as_ref().map(AsRef::as_ref).unwrap_or_default();
-    if !begins_as_written(first) {
+    if !begins_as_written(first.trim_ascii_start()) {
         return Err(foreign(response.status(), &String::from_utf8_lossy(first)));
     }
     let mut target = Target::create(file)?;

@@ -48,7 +48,7 @@ fn serve(listener: &TcpListener, status: u16, body: &str) -> String {
     let length = body.len() + if body.ends_with("<cut>") { 1 } else { 0 };
     let kind = match body {
         _ if body.starts_with("{\"ranges\"") => super::walk::PROGRESS,
-        _ if body.starts_with("{\"key\"") => crate::client::NDJSON,
+        _ if body.trim_start().starts_with("{\"key\"") => crate::client::NDJSON,
         _ => crate::client::JSON,
     };
     write!(
@@ -197,6 +197,15 @@ fn an_export_gets_its_name_only_when_it_is_complete() {
     ended.unwrap();
     assert!(seen[0].starts_with("GET /api/cache/export?format=ndjson&pattern=a%2A "), "{seen:?}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), whole);
+}
+
+#[test]
+fn an_export_may_begin_with_the_spaces_of_a_slow_search() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("out.ndjson");
+    let whole = "  {\"key\":\"a\", \"value\": 1}\n{\"coverage\": \"3/3\"}\n";
+    Canned::responding(&[(200, whole)]).run(&["export", path.to_str().unwrap()]).0.unwrap();
+    assert_eq!(std::fs::read_to_string(&path).unwrap().trim_start(), whole.trim_start());
 }
 
 #[test]
