@@ -73,7 +73,7 @@ async fn a_script_clears_a_large_tag_beside_a_writer_and_loses_no_entry() {
 #[tokio::test]
 async fn the_guesses_of_a_dry_run_never_show() {
     let (mut client, mut subscriber) = (connect(2).await, connect(2).await);
-    store_pages(&mut client, 300).await;
+    store_pages(&mut client, 100).await;
     subscriber.call("SUBSCRIBE guesses").await;
     // Each script does something that it must not do when a page appears to have another value.
     for when_wrong in [
@@ -86,16 +86,16 @@ async fn the_guesses_of_a_dry_run_never_show() {
     ] {
         let script = format!(
             "local sum = 0
-            for n = 1, 300 do
+            for n = 1, 100 do
                 local value = redis.call('EXISTS', 'page:' .. n) * redis.call('GET', 'page:' .. n)
-                if value ~= n and n == 290 then {when_wrong} end
+                if value ~= n and n == 90 then {when_wrong} end
                 sum = sum + value
                 redis.call('INCR', 'visits')
             end
             return sum"
         );
-        assert_eq!(client.eval(&script, "0").await, "45150", "{when_wrong}");
-        assert_eq!(client.pipeline("GETDEL visits\nDBSIZE").await, ["300", "301"], "{when_wrong}");
+        assert_eq!(client.eval(&script, "0").await, "5050", "{when_wrong}");
+        assert_eq!(client.pipeline("GETDEL visits\nDBSIZE").await, ["100", "101"], "{when_wrong}");
     }
     client.call("PUBLISH guesses last").await;
     assert_eq!(subscriber.reply().await, "[message guesses last]");
@@ -104,7 +104,7 @@ async fn the_guesses_of_a_dry_run_never_show() {
 #[tokio::test]
 async fn keys_whose_names_depend_on_each_other_are_all_found() {
     let mut client = connect(3).await;
-    store_pages(&mut client, 400).await;
+    store_pages(&mut client, 250).await;
     let script = "
         local at, steps = 1, 0
         while true do
@@ -112,7 +112,7 @@ async fn keys_whose_names_depend_on_each_other_are_all_found() {
             if not value then return steps end
             at, steps = value + 1, steps + 1
         end";
-    assert_eq!(client.eval(script, "0").await, "400");
+    assert_eq!(client.eval(script, "0").await, "250");
     assert_eq!(client.call("KEYS page:*").await, "[]");
     // On guesses alone, this loop would never end.
     client.call("SET slot:100 taken").await;

@@ -112,6 +112,8 @@ pub struct Transaction<'a> {
     /// The number of extra round trips that were needed because the transaction does not fit into one. The first value
     /// is for this attempt, and the second is the maximum over all attempts.
     pub(super) extra_round_trips: (usize, usize),
+    /// The number of keys in a batch, if larger ones have been too slow.
+    pub(super) reduced_batch_keys: Option<usize>,
 }
 
 impl<'a> Transaction<'a> {
@@ -145,6 +147,7 @@ impl<'a> Transaction<'a> {
             first_environment: environment,
             environment,
             extra_round_trips: (0, 0),
+            reduced_batch_keys: None,
             backoff: Backoff::new(PAUSES.0, PAUSES.1),
         }
     }
@@ -242,6 +245,9 @@ impl<'a> Transaction<'a> {
     /// The transaction is over: [`Abort::WatchLost`] or [`Abort::Failed`].
     pub async fn restart(&mut self, abort: Abort) -> Result<(), Abort> {
         tracing::debug!(?abort, method = ?self.method, keys = self.keys.all.len(), "an attempt of a transaction has ended");
+        if self.holds.had_slow_batch && !self.is_dry_run() && self.cache.commits_atomically() {
+            self.reduce_batches();
+        }
         self.release_all().await;
         let (failure, may_retry) = match self.review_wide_attempt(abort) {
             Abort::Retry(failure) => (failure, !self.terms.deadline.has_passed()),

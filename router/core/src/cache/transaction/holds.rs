@@ -6,7 +6,7 @@
 //! deadlock.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use super::{
     Abort, ISOLATED_KEYS_MAX, KeyIndex, Transaction,
     attempt::Method,
-    send::{Op, chunk_length, step_bytes},
+    send::{BATCH_KEYS_MIN, Op, chunk_length, step_bytes},
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, Reason, WhenHeld};
 
@@ -53,6 +53,8 @@ pub(super) struct Holds {
     /// The time at which the oldest hold was granted.
     granted_at: Instant,
     has_stalled: bool,
+    /// Whether a stalled round trip had more operations than the smallest batch.
+    pub(super) had_slow_batch: bool,
 }
 
 /// The router's record of one hold.
@@ -77,6 +79,7 @@ impl Holds {
             renewed_at: now,
             granted_at: now,
             has_stalled: false,
+            had_slow_batch: false,
         }
     }
 
@@ -106,7 +109,7 @@ impl Transaction<'_> {
         }
         let chunk = |steps: &[(KeyIndex, Step<'_>)]| chunk_length(steps, |(_, step)| step_bytes(step));
         let are_new = steps.iter().all(|(key, _)| key.0 >= self.holds.acquired) && !self.is_dry_run();
-        if are_new && self.method == Method::AtOwners && chunk(steps) == steps.len() {
+        if are_new && self.method == Method::AtOwners && (chunk(steps) == steps.len() || has_distinct_keys(steps)) {
             return self.acquire(steps).await;
         }
         self.acquire(&[]).await?;
@@ -117,8 +120,9 @@ impl Transaction<'_> {
                 self.extend_deadline();
             }
             self.renew().await?;
+            let count = chunk(rest).min(self.reduced_batch_keys.map_or(usize::MAX, |keys| 2 * keys));
             let ops: Vec<_> =
-                rest[..chunk(rest)].iter().map(|(key, step)| self.holds.op(*key, false, step.clone())).collect();
+                rest[..count].iter().map(|(key, step)| self.holds.op(*key, false, step.clone())).collect();
             outcomes.append(&mut self.round_trip(&ops, WhenHeld::Fail).await?);
         }
         Ok(outcomes)
@@ -133,19 +137,24 @@ impl Transaction<'_> {
         let may_wait = self.holds.is_empty();
         let mut outcomes = vec![OwnedOutcome::Miss; steps.len()];
         let missing = self.missing_in_order();
-        let mut places = HashMap::<KeyIndex, Vec<usize>>::new();
-        steps.iter().enumerate().for_each(|(at, (key, _))| places.entry(*key).or_default().push(at));
+        let mut places: Vec<usize> = (0..steps.len()).collect();
+        places.sort_by_key(|at| steps[*at].0);
+        let places_of = |key: KeyIndex| {
+            let from = places.partition_point(|at| steps[*at].0 < key);
+            places[from..].iter().copied().take_while(move |at| steps[*at].0 == key)
+        };
         let (mut rest, mut when_held) = (&missing[..], WhenHeld::Fail);
         while !rest.is_empty() {
             self.renew().await?;
             let keys = &rest[..if when_held == WhenHeld::Fail { rest.len().min(self.batch_keys()) } else { 1 }];
+            let keys = &keys[..chunk_length(keys, |key| places_of(*key).map(|at| step_bytes(&steps[at].1)).sum())];
             let (mut ops, mut purposes) = (Vec::new(), Vec::new());
             for key in keys {
                 let watch = self.watched.iter().find(|(watched, _)| watched == key).map(|(_, version)| {
                     (Purpose::Watch(*version), Step::Read { pick: Some(Pick::Nothing), is_access: false })
                 });
-                let own = places.get(key).into_iter().flatten().map(|at| (Purpose::Step(*at), steps[*at].1.clone()));
-                let bare = (watch.is_none() && !places.contains_key(key)).then_some((Purpose::Hold, Step::Hold));
+                let mut own = places_of(*key).map(|at| (Purpose::Step(at), steps[at].1.clone())).peekable();
+                let bare = (watch.is_none() && own.peek().is_none()).then_some((Purpose::Hold, Step::Hold));
                 for (at, (purpose, step)) in watch.into_iter().chain(own).chain(bare).enumerate() {
                     ops.push(self.holds.op(*key, at == 0, step));
                     purposes.push(purpose);
@@ -171,7 +180,7 @@ impl Transaction<'_> {
                 }
             }
             refused.iter().for_each(|key| _ = self.holds.keys.remove(key));
-            if refused.is_empty() && keys.len() == self.batch_keys() && rest.len() > keys.len() {
+            if refused.is_empty() && when_held == WhenHeld::Fail && rest.len() > keys.len() {
                 self.extend_deadline();
             }
             match keys.iter().position(|key| refused.contains(key)) {
@@ -250,7 +259,10 @@ impl Transaction<'_> {
         }
         let sent_at = Instant::now();
         let outcomes = self.send(ops, when_held, deadline).await;
-        self.holds.has_stalled |= sent_at.elapsed() >= STALLED_AFTER;
+        if sent_at.elapsed() >= STALLED_AFTER {
+            self.holds.has_stalled = true;
+            self.holds.had_slow_batch |= ops.len() > BATCH_KEYS_MIN;
+        }
         self.note_outcomes(ops, &outcomes);
         match checked(ops, outcomes) {
             Err(Abort::Failed(failure)) if deadline.has_passed() => Err(Abort::Retry(failure)),
@@ -282,9 +294,9 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Returns the keys and the step that renew all holds. A transaction with very many holds sends one step to each node.
+    /// Returns the keys and the step that renew all holds. A transaction with many holds sends one step to each node.
     fn renewals(&self) -> Result<(Vec<KeyIndex>, Step<'static>), Abort> {
-        if self.keys.all.len() <= ISOLATED_KEYS_MAX {
+        if self.keys.all.len() <= if self.cache.commits_atomically() { BATCH_KEYS_MIN } else { ISOLATED_KEYS_MAX } {
             return Ok((self.holds.keys.keys().copied().collect(), Step::Hold));
         }
         let (view, mut by_node) = (self.cache.dispatcher.view.load(), BTreeMap::new());
@@ -323,6 +335,12 @@ enum Purpose {
     Watch(Option<Version>),
     /// The step at this index in the list that was passed to `acquire`.
     Step(usize),
+}
+
+fn has_distinct_keys(steps: &[(KeyIndex, Step<'_>)]) -> bool {
+    let mut keys: Vec<_> = steps.iter().map(|(key, _)| *key).collect();
+    keys.sort_unstable();
+    keys.is_sorted_by(|one, other| one < other)
 }
 
 fn is_held(outcome: &OwnedOutcome) -> bool {

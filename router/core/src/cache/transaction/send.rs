@@ -13,6 +13,8 @@ const CHUNK: (usize, usize) = (4_096, 4 << 20);
 /// The number of keys that one round trip handles for a transaction with more than [`ISOLATED_KEYS_MAX`] keys. It is
 /// small, because other requests wait for such a batch, and holds are renewed only between batches.
 const WIDE_BATCH_KEYS: usize = 256;
+/// The smallest batch to which slow round trips reduce a transaction's batches.
+pub(super) const BATCH_KEYS_MIN: usize = 16;
 
 /// An operation on a key of the transaction.
 pub(super) type Op<'a> = (KeyIndex, Action<'a>);
@@ -64,7 +66,16 @@ impl Transaction<'_> {
 
     /// Returns the number of keys that one round trip acquires, fetches, commits or releases.
     pub(super) const fn batch_keys(&self) -> usize {
-        if self.keys.all.len() > ISOLATED_KEYS_MAX { WIDE_BATCH_KEYS } else { ISOLATED_KEYS_MAX }
+        match self.reduced_batch_keys {
+            Some(keys) => keys,
+            None if self.keys.all.len() > ISOLATED_KEYS_MAX => WIDE_BATCH_KEYS,
+            None => ISOLATED_KEYS_MAX,
+        }
+    }
+
+    /// Quarters the batches of further attempts. Slow nodes or expensive commands could otherwise make each of them outlast its holds.
+    pub(super) fn reduce_batches(&mut self) {
+        self.reduced_batch_keys = Some((self.batch_keys().min(self.keys.all.len()) / 4).max(BATCH_KEYS_MIN));
     }
 
     /// Extends the deadline of a large transaction for its next round trip. It does so only if this attempt has made
@@ -117,4 +128,74 @@ fn record_bytes(record: &NewRecord<'_>) -> usize {
 
 fn edit_bytes(edit: &Edit<'_>) -> usize {
     edit.put.iter().map(|member| member.bytes()).chain(edit.remove.iter().map(|name| name.len() + 1)).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use ringhold_model::wire::{Method, PointResult};
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::cache::{
+        Abort, Attempt, Caller, Isolation, Terms,
+        mock_cluster::{Answer, MockCluster, alike, each},
+    };
+
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
+    struct Deletes(Vec<(KeyIndex, Step<'static>)>);
+
+    impl Attempt for Deletes {
+        type Output = ();
+
+        async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
+            transaction.stage(&self.0).await?;
+            transaction.commit_holds().await.map(drop)
+        }
+    }
+
+    /// Deletes keys at a node whose delay depends on the number of operations. Returns the result and the size of each request.
+    async fn delete(keys: usize, delay: fn(u32) -> Duration) -> (Result<(), Abort>, Vec<usize>) {
+        let mock = MockCluster::start(alike(9, 3, &[1]));
+        mock.script(1, move |call| {
+            let results = each(call, |op| match &op.action {
+                Action::Transact { step, .. } => match **step {
+                    Step::Delete(_) => PointResult::Deleted { found: true },
+                    Step::Decide { .. } | Step::Apply => PointResult::Committed { version: None, has_written: true },
+                    _ => PointResult::Miss,
+                },
+                other => panic!("{other:?} is not isolated"),
+            });
+            Answer::After(delay(call.point().ops.len() as u32), results)
+        });
+        let (cache, caller) = (mock.cache(), Caller::anyone([127, 0, 0, 1].into()));
+        let terms = Terms { caller: &caller, deadline: Deadline::after(TIMEOUT), timeout: TIMEOUT, value_bytes_max: 1 };
+        let mut transaction = Transaction::new(&cache, terms, true, Isolation::Required);
+        let step = |n: usize| (transaction.declare("default", &n.to_string()).unwrap(), Step::Delete(Vec::new()));
+        let deletes = Deletes((0..keys).map(step).collect());
+        let result = transaction.retry(deletes).await;
+        (result, mock.asked(1, Method::Point).iter().map(|call| call.point().ops.len()).collect())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batches_shrink_only_if_they_outlast_their_holds() {
+        assert_eq!(delete(400, |_| Duration::from_millis(1)).await, (Ok(()), vec![400, 400, 1, 400]));
+        let (result, sizes) = delete(400, |ops| ops * Duration::from_millis(3)).await;
+        assert_eq!((result, sizes.last()), (Ok(()), Some(&100)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn smaller_batches_do_not_let_a_distant_node_keep_keys_held() {
+        let start = Instant::now();
+        assert!(delete(400, |_| Duration::from_millis(1_100)).await.0.is_err());
+        assert!(start.elapsed() < 3 * TIMEOUT, "{:?}", start.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wide_transaction_stages_each_write_as_it_acquires_the_key() {
+        let (result, sizes) = delete(5_000, |_| Duration::ZERO).await;
+        assert_eq!((result, sizes.iter().sum::<usize>()), (Ok(()), 3 * 5_000 + 1));
+    }
 }
