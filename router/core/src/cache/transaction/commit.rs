@@ -45,6 +45,9 @@ impl Transaction<'_> {
         }
         self.decide(&written, anchor).await?;
         let applied = self.apply_intents(&written, &mut versions).await;
+        if FailPoint::WriteBeforeConfirming.is_set() {
+            _ = self.confirm_reads(&mut versions).await;
+        }
         self.holds = Holds::new();
         applied.map_err(|failure| Abort::Failed(Failure::unknown(failure.reason)))?;
         Ok(versions)
