@@ -22,6 +22,11 @@ impl TransactionStep<'_> {
         hold.owner == (self.id.router, self.transaction) && *hold.key == *op.key && self.id.n > hold.last_n
     }
 
+    /// Whether the step replaces or removes its item, and keeps nothing of it, not even the TTL.
+    pub(super) fn is_blind(&self, op: &PointOp<'_>) -> bool {
+        op.action.is_blind_step() && !matches!(self.step, Step::Set(record) if record.ttl.is_kept())
+    }
+
     /// Whether the transaction has been decided, so that nothing may refuse this write for good.
     pub(super) const fn is_decided(&self) -> bool {
         matches!(self.step, Step::Apply)

@@ -3,7 +3,7 @@
 //! A clear or an invalidation reaches the nodes at different moments. Without a fence, a transaction could read an item
 //! on a node that the clear has not reached yet, and store it on one that the clear has passed. So the router first
 //! raises a fence on all nodes, and waits until no item that the fence covers is held. From then on, a transaction can
-//! hold such a key only after its item has been removed.
+//! hold such a key only after its item has been removed, or to replace that item unread.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -15,7 +15,7 @@ use ringhold_model::{
     wire::{Fault, FenceRequest, HOLD_MS, SELECTORS_MAX, SharedFenceRequest},
 };
 
-use super::{Engine, Now, Shard};
+use super::{Engine, Hold, Now, Shard};
 use crate::records::Block;
 
 /// The most fences of one namespace. Each belongs to a clear or to some invalidations in progress.
@@ -141,8 +141,8 @@ impl Shard {
     /// Keeps the holds on covered items from being renewed, which bounds the wait for them. Marks their covers in `is_held`.
     fn stop_renewals(&mut self, fence: &Fence, spaces: &[u16], now_ms: u64, is_held: &mut [bool]) {
         let mut covered = Vec::new();
-        for (hash, hold) in self.holds.iter().filter(|(_, hold)| spaces.contains(&hold.space) && !hold.is_over(now_ms))
-        {
+        let may_carry = |hold: &Hold| spaces.contains(&hold.space) && !hold.is_blind && !hold.is_over(now_ms);
+        for (hash, hold) in self.holds.iter().filter(|(_, hold)| may_carry(hold)) {
             let item = self.find(hold.space, hash, hold.key.as_bytes()).filter(|_| hold.staged.base.is_some());
             let Some(item) = item.map(|at| self.slots.get(at).block()).filter(|item| fence.covers(item)) else {
                 continue;

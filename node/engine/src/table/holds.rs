@@ -71,6 +71,8 @@ pub(crate) struct Hold {
     pub is_invalidated: bool,
     /// Whether a fence waits for this hold to end.
     pub is_fenced: bool,
+    /// Whether the first step has replaced or removed the item unread. Fences ignore such a hold, because it can carry nothing.
+    pub is_blind: bool,
     /// The room that the staged record needs beyond the live one.
     pub reserved: Option<Reservation>,
 }

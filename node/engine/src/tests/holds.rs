@@ -9,7 +9,8 @@ use ringhold_model::{
     config::CacheConfig,
     value::Kind,
     wire::{
-        Action, Allotted, Code, Fault, FenceRequest, GRANT_MIN_MS, HOLD_MS, NewRecord, Program, Step, append_command,
+        Action, Allotted, Code, Condition, Fault, FenceRequest, GRANT_MIN_MS, HOLD_MS, NewRecord, PointRequest,
+        Program, Step, append_command,
     },
 };
 
@@ -249,6 +250,26 @@ fn a_fence_waits_for_holds_on_the_items_that_it_covers_and_grants_no_new_ones() 
     assert_eq!(commit(&mut rig, "page"), Ok(false));
     assert_eq!(rig.engine.fence(&FenceRequest { lifts: true, ..request }, rig.now), Ok(true));
     assert!(stage(&mut rig, "page", "get page").is_ok());
+}
+
+#[test]
+fn a_fence_and_a_write_that_reads_nothing_do_not_wait_for_each_other() {
+    let mut rig = Rig::new(unlimited());
+    let fence =
+        FenceRequest { id: (RouterId(9), 1), namespaces: vec![DEFAULT], pattern: None, tags: vec!["t"], lifts: false };
+    for key in ["replaced", "deleted", "compared"] {
+        rig.set(key, &New { tags: vec!["t"], ..New::value(b"1") });
+    }
+    assert_eq!(rig.engine.fence(&fence, rig.now), Ok(true));
+    let record = NewRecord::new(b"2", Kind::Bytes);
+    assert!(matches!(step(&mut rig, 1, "replaced", true, Step::Set(record.clone())), Outcome::Stored { .. }));
+    assert!(matches!(step(&mut rig, 1, "deleted", true, Step::Delete(Vec::new())), Outcome::Deleted { found: true }));
+    let compared = NewRecord { when: vec![Condition::Present], ..record };
+    assert_eq!(fault(step(&mut rig, 1, "compared", true, Step::Set(compared))), Fault::HoldLost);
+
+    assert_eq!(rig.engine.fence(&fence, rig.now), Ok(true));
+    assert!(matches!(step(&mut rig, 1, "replaced", false, Step::HoldAll), Outcome::Miss));
+    assert_eq!((commit(&mut rig, "replaced"), commit(&mut rig, "deleted")), (Ok(true), Ok(true)));
 }
 
 #[test]
