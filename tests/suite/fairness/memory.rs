@@ -32,15 +32,16 @@ async fn a_small_transaction_that_builds_too_much_is_refused_whole() {
 
 #[tokio::test]
 async fn a_transaction_stops_building_when_it_exceeds_its_quota() {
-    let cluster = cluster_at::<0, { wait::TIMEOUT.as_secs() }>(FeatureLevel::OLDEST).await;
-    let mut team = tenant(&cluster, "team").await;
-    let quota =
-        admin(&cluster).request(Method::PUT, "/api/namespaces/team/quota").json(&json!({"max_memory": 10_000_000}));
-    admin(&cluster).send(quota).await.ok();
-    let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
-    assert!(reply.starts_with("-OOM") && reply.contains("quota"), "{reply:.200}");
-    assert!(figures(&cluster, ["reserved_bytes_total"]).await[0] < 300 << 20);
-    assert_eq!(team.redis.call("DBSIZE").await, "1");
+    for level in [FeatureLevel::OLDEST, FeatureLevel::CURRENT] {
+        let cluster = cluster_at::<0, { wait::TIMEOUT.as_secs() }>(level).await;
+        let mut team = tenant(&cluster, "team").await;
+        let quota = admin(&cluster).request(Method::PUT, "/api/namespaces/team/quota");
+        admin(&cluster).send(quota.json(&json!({"max_memory": 2_500_000}))).await.ok();
+        let reply = team.redis.pipeline(&bitmaps()).await.pop().unwrap();
+        assert!(reply.starts_with("-OOM") && reply.contains("quota"), "{level:?}: {reply:.200}");
+        assert!(figures(&cluster, ["reserved_bytes_total"]).await[0] < 300 << 20);
+        assert_eq!(team.redis.call("DBSIZE").await, "1");
+    }
 }
 
 #[tokio::test]

@@ -160,6 +160,10 @@ impl Engine {
                 continue;
             }
             let is_cheap = is_cheap(&op.action);
+            if !is_cheap && let Some(fault) = transaction_refusal(ops, outcomes) {
+                outcomes.push(Outcome::Failed(fault.clone()));
+                continue;
+            }
             if !is_cheap && !context.work.begin(is_expensive(&op.action)) {
                 return Some(Place::Thread);
             }
@@ -213,6 +217,19 @@ fn is_cheap(action: &Action<'_>) -> bool {
         Action::Set { record, .. } => record.value.len() <= CHEAP_VALUE_BYTES_MAX && !record.data_type.is_structure(),
         _ => false,
     }
+}
+
+/// Returns the fault of the last operation if that has ended the transaction of the next one, which then need not build its value.
+#[inline]
+fn transaction_refusal<'a>(ops: &[PointOp<'_>], outcomes: &'a [Outcome]) -> Option<&'a Fault> {
+    let Outcome::Failed(fault @ (Fault::OverQuota(_) | Fault::TransactionTooLarge { .. })) = outcomes.last()? else {
+        return None;
+    };
+    let staging = |at: usize| match &ops[at].action {
+        Action::Transact { transaction, step, .. } if !step.is_commit() => Some(*transaction),
+        _ => None,
+    };
+    (staging(outcomes.len() - 1)? == staging(outcomes.len())?).then_some(fault)
 }
 
 /// Returns whether `op` reads the clock for the read that follows it. The router adds that read's TTL to the clock to get

@@ -175,6 +175,20 @@ fn staged_writes_count_against_the_quota_so_that_no_commit_is_refused() {
 }
 
 #[test]
+fn a_refused_step_ends_the_steps_of_its_own_transaction_only() {
+    let mut rig = with_quota(Quota { max_items: 1, ..Quota::default() });
+    rig.put("a", b"1");
+    let set = Step::Set(NewRecord::new(b"2", Kind::Bytes));
+    let ops = [(1, "new", 10), (1, "a", 11), (2, "a", 12)].map(|(transaction, key, n)| {
+        rig.op(key, Action::Transact { n, transaction, acquires: true, step: Box::new(set.clone()) })
+    });
+    let request = PointRequest { ops: ops.to_vec(), ..rig.request(ops[0].clone(), false, 0) };
+    let outcomes = rig.engine.execute(&request, rig.now).outcomes;
+    let is_refused = |outcome: &Outcome| matches!(outcome, Outcome::Failed(Fault::OverQuota(_)));
+    assert_eq!(outcomes.iter().map(is_refused).collect::<Vec<_>>(), [true, true, false]);
+}
+
+#[test]
 fn a_held_record_is_neither_evicted_nor_expired() {
     let mut rig = Rig::new(CacheConfig { max_items: 4, ..unlimited() });
     assert!(run(&mut rig, "held", "set held 1 px 100").is_ok());
