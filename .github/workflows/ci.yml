@@ -42,8 +42,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # The upgrade test builds the previous release from the history.
-          fetch-depth: 0
           persist-credentials: false
 
       # The workspace's own crates are compiled again after each checkout, so the cache changes only with the dependencies.

@@ -14,13 +14,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [large, instructions, full, simulation, image, openapi, crates, packages]
+        stage: [large, instructions, full, simulation, upgrade, image, containers, openapi, crates, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@v7
         with:
-          # `cargo install --git` cannot fetch from a shallow clone.
+          # The upgrade builds earlier releases from the history, and `cargo install --git` cannot fetch from a shallow clone.
           fetch-depth: 0
           persist-credentials: false
 

@@ -1,5 +1,5 @@
-//! Runs the examples of the README and of `docs/start` on free ports. `.ci/run` repeats them with the unoptimised binary of
-//! `cargo run`, beside a busy core. It has separate steps for the blocks that build, test, start containers or set up frameworks.
+//! Runs the examples of the README and of `docs/start` on free ports. `.ci/release` repeats them with the unoptimised binary of
+//! `cargo run`, beside a busy core. CI has separate steps for the blocks that build, test, start containers or set up frameworks.
 
 use std::{fs, process::Command};
 
