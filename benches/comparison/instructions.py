@@ -55,6 +55,8 @@ SETS = [encode("SET", key, VALUE) for key in KEYS]
 INCRS = [encode("INCR", f"visits:{key}") for key in KEYS]
 # Each of 100 hashes gets ten fields.
 HSETS = [encode("HSET", f"cart:{number % 100}", key, VALUE) for number, key in enumerate(KEYS)]
+MSETS = [encode("MSET", *(word for key in keys for word in (key, VALUE))) for keys in BATCHES]
+TRANSFERS = [encode("MULTI") + encode("DECR", f"from:{key}") + encode("INCR", f"to:{key}") + encode("EXEC") for key in KEYS]
 ROWS = [
     Row("GET", GETS, 2, 38_000),
     Row("SET", SETS, 1, 89_500),
@@ -73,6 +75,10 @@ ROWS = [
         2_110_000,
     ),
     Row("REST get-batch of 100", [post("get-batch", json.dumps(keys).encode()) for keys in BATCHES] * 10, 0, 885_000),
+    Row("MGET of 100", [encode("MGET", *keys) for keys in BATCHES] * 10, 201, 700_000),
+    Row("MSET of 100", MSETS * 10, 1, 11_000_000),
+    Row("a transfer between two keys", TRANSFERS, 6, 570_000),
+    Row("MSET and DEL of 100", [mset + encode("DEL", *keys) for mset, keys in zip(MSETS, BATCHES, strict=True)] * 10, 2, 19_500_000),
 ]
 INVALIDATIONS = [
     Row("REST invalidate of an unused tag", [by_tag(group) for group in range(200)], 0, 1_100_000),
