@@ -16,7 +16,8 @@ use crate::{
 };
 
 /// The fail points that hardly any seed detects, each with the file of the unit test that covers it instead.
-const ELSEWHERE: [(FailPoint, &str); 7] = [
+const ELSEWHERE: [(FailPoint, &str); 8] = [
+    (WriteBeforeConfirming, "router/resp/src/tests/programs.rs"),
     (ReleaseAfterDeciding, "router/resp/src/tests/programs.rs"),
     (AbortBesideHold, "node/engine/src/tests/cluster/intents.rs"),
     (WritesIgnoreIntents, "node/engine/src/tests/cluster/intents.rs"),

@@ -90,12 +90,26 @@ async fn a_transaction_takes_one_round_trip_on_one_key_and_four_on_several() {
     assert_eq!(requests(&mock), ["Runa", "Runa Runb", "Preparea Prepareb", "Decidea", "Applya Applyb"]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_key_that_is_only_read_is_confirmed_between_the_intent_and_the_decision() {
-    let mock = cluster(&[1]);
-    mock.script(1, |asked| Answer::Now(each(asked, ran)));
-    replies_to(&mock, "COPY a b REPLACE\r\n").await;
-    assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Prepareb", "Commita", "Decideb", "Applyb"]);
+/// Returns the requests of a command that reads the key `a` and writes `b`.
+fn requests_of_a_copy() -> Vec<String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+    runtime.block_on(async {
+        let mock = cluster(&[1]);
+        mock.script(1, |asked| Answer::Now(each(asked, ran)));
+        replies_to(&mock, "COPY a b REPLACE\r\n").await;
+        requests(&mock)
+    })
+}
+
+#[test]
+fn a_key_that_is_only_read_is_confirmed_between_the_intent_and_the_decision() {
+    let expected = ["Holdb Reada", "Nameb Setb", "Prepareb", "Commita", "Decideb", "Applyb"];
+    assert_eq!(requests_of_a_copy(), expected);
+    let broken = std::thread::spawn(|| {
+        FailPoint::WriteBeforeConfirming.set();
+        requests_of_a_copy()
+    });
+    assert!(broken.join().unwrap() != expected || !cfg!(debug_assertions), "the rule is off, and nothing came of it");
 }
 
 #[tokio::test(start_paused = true)]
