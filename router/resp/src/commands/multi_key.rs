@@ -90,16 +90,25 @@ async fn write<'k>(
     }
     let mut transaction = Transaction::new(cx.cache, cx.terms(), true, Isolation::WherePossible);
     let (mut steps, mut declared) = (Vec::with_capacity(keys.len()), Vec::with_capacity(keys.len()));
+    let mut distinct = Vec::with_capacity(keys.len());
     for (at, key) in keys.iter().enumerate() {
-        declared.push(transaction.declare(cx.session.namespace(), &cache_key(key)?)?);
+        let index = transaction.declare(cx.session.namespace(), &cache_key(key)?)?;
+        declared.push(index);
         let step =
             if let Action::Set { record, .. } = action(at) { Step::Set(record) } else { Step::Delete(Vec::new()) };
-        steps.push((declared[at], step));
+        // Only a key's last step counts. With one step each, all keys are written as they are acquired, and so pass fences.
+        match steps.get_mut(index.position()) {
+            Some(earlier) => *earlier = (index, step),
+            None => {
+                steps.push((index, step));
+                distinct.push(key);
+            }
+        }
     }
     transaction.charge(&declared).await?;
     let outcomes = Box::pin(transaction.retry(WriteAll(&steps))).await.map_err(Abort::into_failure)?;
     let mut count = 0;
-    for (key, outcome) in keys.iter().zip(&outcomes) {
+    for (key, outcome) in distinct.into_iter().zip(&outcomes) {
         let outcome = outcome.map(Item::borrow, Failure::clone);
         cx.observe(key, &outcome);
         count += i64::from(is_done(&outcome)?);
