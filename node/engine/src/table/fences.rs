@@ -130,8 +130,9 @@ impl Engine {
         let fence = Arc::new(Fence { id, covers, ends_at_ms: now.mono_ms + HOLD_MS });
         namespaces.iter().try_for_each(|namespace| self.shared.fences.raise(*namespace, &fence))?;
         let view = self.view.load();
-        let spaces = namespaces.iter().filter_map(|namespace| view.space(*namespace, Backend::Memory));
-        let spaces: Vec<u16> = spaces.map(|info| info.number).collect();
+        let keys = namespaces.iter().flat_map(|namespace| Backend::ALL.iter().map(|backend| (*namespace, *backend)));
+        let spaces: Vec<u16> =
+            keys.filter_map(|(namespace, backend)| Some(view.space(namespace, backend)?.number)).collect();
         self.shards.iter().for_each(|shard| shard.lock().stop_renewals(&fence, &spaces, now.mono_ms, &mut is_held));
         Ok(is_held)
     }

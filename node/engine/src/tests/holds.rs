@@ -5,8 +5,8 @@ use std::task::{Context, Poll, Waker};
 
 use ringhold_model::{
     Epoch, RouterId,
-    cluster::Quota,
-    config::CacheConfig,
+    cluster::{ConfigRecord, Quota},
+    config::{Backend, CacheConfig},
     value::Kind,
     wire::{
         Action, Allotted, Code, Condition, Fault, FenceRequest, GRANT_MIN_MS, HOLD_MS, NewRecord, PointRequest,
@@ -264,6 +264,31 @@ fn a_fence_waits_for_holds_on_the_items_that_it_covers_and_grants_no_new_ones() 
     assert_eq!(commit(&mut rig, "page"), Ok(false));
     assert_eq!(rig.engine.fence(&FenceRequest { lifts: true, ..request }, rig.now), Ok(true));
     assert!(stage(&mut rig, "page", "get page").is_ok());
+}
+
+#[test]
+fn a_fence_waits_for_the_holds_in_every_backend() {
+    let mut rig = Rig::new(unlimited());
+    let config = CacheConfig { backend: Backend::File, ..unlimited() };
+    rig.state.configs.insert((DEFAULT, Backend::File), ConfigRecord { config, version: 1 });
+    rig.apply();
+    let read = Box::new(Step::Read { pick: None, is_access: true });
+    for action in [
+        Action::Set { n: rig.next(), record: NewRecord::new(b"1", Kind::Json) },
+        Action::Transact { n: rig.next(), transaction: 1, acquires: true, step: read },
+    ] {
+        let request = PointRequest { backend: Backend::File, ..rig.request(rig.op("page", action), false, 0) };
+        let outcomes = rig.engine.execute_steps(&request, Execution::after_wait(None, 0), &[], rig.now).outcomes;
+        assert!(matches!(outcomes[..], [Outcome::Stored { .. } | Outcome::Hit(_)]), "{outcomes:?}");
+    }
+    let request = FenceRequest {
+        id: (RouterId(9), 1),
+        namespaces: vec![DEFAULT],
+        pattern: Some("*"),
+        tags: vec![],
+        lifts: false,
+    };
+    assert_eq!(rig.engine.fence(&request, rig.now), Ok(false));
 }
 
 #[test]

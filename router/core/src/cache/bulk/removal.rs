@@ -51,7 +51,7 @@ impl Cache {
         for _ in 0..WALKS_MAX {
             let walk = async { dispatcher.remove(filter, tags, Deadline::after(timeout)).await };
             let fenced =
-                dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), Deadline::after(timeout), walk);
+                dispatcher.behind_fence(vec![filter.namespace], (filter.pattern, tags), Deadline::after(timeout), walk);
             let (total, lapsed) = fenced.await;
             let total = total?;
             (all.count, all.coverage) = (all.count + total.count, total.coverage);
@@ -76,7 +76,7 @@ impl Cache {
         let stats_deadline = Deadline::after(STATS_TIMEOUT).earlier(deadline);
         let stats = self.node_stats(Some(filter.namespace), stats_deadline);
         let removal = self.dispatcher.remove_all(filter, caller, afterwards, deadline);
-        let removal = self.dispatcher.behind_fence(with_holds(filter), EVERYTHING, deadline, removal);
+        let removal = self.dispatcher.behind_fence(vec![filter.namespace], EVERYTHING, deadline, removal);
         let (before, (cleared, _)) = join(stats, removal).await;
         let cleared = cleared?;
         let (count, is_done) = (cleared.total.count, cleared.is_done());
@@ -129,11 +129,6 @@ impl Cache {
         // routers, and later drop those writes with the namespace.
         self.change(command, deadline).await.map(|_| all)
     }
-}
-
-/// Returns the filter's namespace if transactions can hold keys on its backend, and otherwise nothing.
-fn with_holds(filter: Filter<'_>) -> Vec<NamespaceId> {
-    if filter.backend == Backend::Memory { vec![filter.namespace] } else { Vec::new() }
 }
 
 /// Estimates the number of cleared records from the statistics `before` the clear. Nodes count records as they free

@@ -1,7 +1,7 @@
 //! Lets the waiting removals of a lane share one fence, and one call per node and backend.
 //!
 //! ```text
-//! removal ─▶ open batch ── a turn ──▶ closed ── fence ──┬─▶ memory ──────────────┬─▶ each removal gets its count,
+//! removal ─▶ open batch ── a turn ──▶ closed ── fence ──┬─▶ the default backend ─┬─▶ each removal gets its count,
 //!                                                       └─▶ backends that matter ┘   or starts again on its own
 //! ```
 //!
@@ -164,7 +164,7 @@ impl Cache {
             members.iter_mut().for_each(|member| member.while_open = None);
         }
         let end_turn = async {
-            // The first result is that of `memory`, unless another backend is faster.
+            // The first result is that of the default backend, unless another backend is faster.
             let _ = timeout(TURN_MAX, walks.subscribe().changed()).await;
             drop(turn);
         };
@@ -175,39 +175,43 @@ impl Cache {
 impl Running<'_> {
     async fn run(&self) {
         let backends = self.batch.backends.iter().copied();
-        if !self.batch.backends.contains(&Backend::Memory) || FailPoint::RemoveWithoutFence.is_set() {
+        // Only Redis commands move data between keys, and they use the default backend.
+        let default = self.cache.dispatcher.view.load().default_backend();
+        let fenced = [default, Backend::Memory].into_iter().find(|backend| self.batch.backends.contains(backend));
+        let Some(fenced) = fenced.filter(|_| !FailPoint::RemoveWithoutFence.is_set()) else {
             return self.walk_unfenced(backends.collect()).await;
-        }
+        };
         let (selectors, deadline) =
             (self.members.iter().map(Member::selector).collect(), Deadline::after(self.patience));
         let Some(fence) = self.cache.dispatcher.raise_shared_fence(self.batch.namespace, selectors, deadline).await
         else {
             return self.publish(backends.map(|backend| (backend, self.skipped(true))));
         };
-        let others = backends.filter(|backend| *backend != Backend::Memory);
-        let (walked, skipped) = others.partition(|backend| fence.backends.contains(backend));
-        join(self.walk_memory(fence, skipped), self.walk_unfenced(walked)).await;
+        let others = backends.filter(|backend| *backend != fenced);
+        let (walked, skipped) =
+            others.partition(|backend| *backend == Backend::Memory || fence.backends.contains(backend));
+        join(self.walk_fenced(fenced, fence, skipped), self.walk_unfenced(walked)).await;
     }
 
-    /// Walks `memory` for the members that need not wait for a transaction. Also publishes the results of the `skipped`
-    /// backends.
-    async fn walk_memory(&self, mut fence: SharedFence<'_>, skipped: Vec<Backend>) {
+    /// Walks the `fenced` backend for the members that need not wait for a transaction. Also publishes the results of the
+    /// `skipped` backends.
+    async fn walk_fenced(&self, fenced: Backend, mut fence: SharedFence<'_>, skipped: Vec<Backend>) {
         let free: Vec<usize> = (0..self.members.len()).filter(|at| !fence.is_held[*at]).collect();
-        let mut memory = self.skipped(true);
+        let mut walked = self.skipped(true);
         if !free.is_empty() {
-            let walk = self.walk(Backend::Memory, &free, Some(&mut fence)).await;
-            free.iter().zip(walk.results).for_each(|(at, result)| memory.results[*at] = result);
-            memory.coverage = walk.coverage;
+            let walk = self.walk(fenced, &free, Some(&mut fence)).await;
+            free.iter().zip(walk.results).for_each(|(at, result)| walked.results[*at] = result);
+            walked.coverage = walk.coverage;
         }
         // Only that walk shows that the nodes which have named the backends were still the primaries. If it is incomplete,
         // the removals fail anyway, except those that start again.
-        let is_complete = memory.coverage.as_ref().is_ok_and(Coverage::is_complete);
+        let is_complete = walked.coverage.as_ref().is_ok_and(Coverage::is_complete);
         let mut other = self.skipped(is_complete && !fence.has_same_primaries());
-        for (own, in_memory) in other.results.iter_mut().zip(&memory.results) {
-            own.is_unfinished |= in_memory.is_unfinished && (!is_complete || free.is_empty());
+        for (own, in_fenced) in other.results.iter_mut().zip(&walked.results) {
+            own.is_unfinished |= in_fenced.is_unfinished && (!is_complete || free.is_empty());
         }
         drop(fence);
-        self.publish(skipped.into_iter().map(|backend| (backend, other.clone())).chain([(Backend::Memory, memory)]));
+        self.publish(skipped.into_iter().map(|backend| (backend, other.clone())).chain([(fenced, walked)]));
     }
 
     async fn walk_unfenced(&self, backends: Vec<Backend>) {

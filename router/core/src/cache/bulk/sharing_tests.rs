@@ -181,3 +181,18 @@ async fn the_backends_are_walked_again_only_if_a_warm_up_has_read_meanwhile() {
         assert_eq!(count, 2 * (backends.len() as u64 + repeated * ALONE), "{backends:?}, {age_ms} ms");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_walk_over_the_default_backend_is_the_one_behind_the_fence() {
+    let mut state = led_by(9, [1, 2]);
+    state.default_backend = Some(Backend::File);
+    let (mock, cache) = start(state);
+    assert_eq!(remove(&cache, Backend::ALL, "a").await, 4);
+    let fenced = mock.asked(1, Method::SharedRemove).into_iter().filter_map(|asked| {
+        let SharedRemoveRequest { selection, fence, .. } = decode(&asked.body).unwrap();
+        fence.map(|_| selection.backend)
+    });
+    assert_eq!(fenced.collect::<Vec<_>>(), [Backend::File]);
+    assert_eq!(remove(&cache, &[Backend::File], "held").await, 2 * ALONE);
+    assert!(mock.asked(1, Method::Fence).iter().any(|asked| !decode::<FenceRequest<'_>>(&asked.body).unwrap().lifts));
+}

@@ -33,8 +33,8 @@ pub(crate) struct SharedFence<'a> {
     view: Arc<View>,
     /// For each selector, whether it has to wait for a transaction.
     pub is_held: Vec<bool>,
-    /// The backends in which a removal can have an effect. The others, except `memory`, can be skipped if the walk over
-    /// `memory` is complete, and [`SharedFence::has_same_primaries`] afterwards.
+    /// The backends in which a removal can have an effect. The others, except `memory`, can be skipped if the walk behind
+    /// the fence is complete, and [`SharedFence::has_same_primaries`] afterwards.
     pub backends: Vec<Backend>,
 }
 
