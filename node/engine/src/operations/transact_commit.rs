@@ -51,7 +51,8 @@ impl Shard {
             let survives = matches!(staged.difference, Difference::Whole);
             staged = if survives { Staged { base: version, ..staged } } else { Staged::of(current.map(Record::of)) };
         }
-        if staged.has_effect() {
+        // The intent of a decided write had enough replicas, and would block its key until they are back.
+        if staged.has_effect() && !step.is_decided() {
             context.check_replicas(&self.parts[self.part_index(shared, op.hash)].range)?;
         }
         Ok(Some((staged, existing)))

@@ -140,6 +140,10 @@ impl Engine {
     /// Ends the claims and holds that the sweeps cover, and notes which of them may find records in the shard.
     fn begin_sweeps(&self, shard: &mut Shard, selected: &mut Selected<'_>, sweeps: &mut [Sweep<'_>], now: Now) {
         let space = selected.info.number;
+        // The intents of a range that is being taken over cannot be voided yet, so it must not count as done.
+        if shard.parts.iter().any(|part| part.range.is_primary() && !part.range.is_open()) {
+            selected.serve(shard);
+        }
         if sweeps.iter().any(|sweep| sweep.selector.pattern.is_some()) {
             shard.claims.invalidate(space, |key| sweeps.iter().any(|sweep| sweep.matches_key(key)));
         }

@@ -118,7 +118,7 @@ fn deadlines_run_on_while_a_node_with_saved_ranges_is_stopped() {
     let (state, engine) = (world.log.now().clone(), Engine::new(Options::new(world.log.range_bits)));
     let mut loader = Loader::new(engine, &state, id(0), 100, world.now());
     parts.iter().for_each(|part| loader.add(decode(part).unwrap()).unwrap());
-    world.nodes[0].engine = loader.finish();
+    world.nodes[0].engine = loader.finish().into();
     world.hand_over(0, 1);
     world.hand_over(0, 0);
     world.apply_state_on_all();

@@ -1,18 +1,21 @@
 //! Tests intents and decisions through changes of primary (rules S8 to S10).
 
-use std::thread;
+use std::{
+    cell::{Cell, RefCell},
+    thread,
+};
 
 use ringhold_model::{
     RangeId,
-    cluster::{Command, Reply},
+    cluster::{Command, Reply, SettingsPatch},
     config::CacheConfig,
     fail_point::FailPoint,
-    wire::{Action, Anchor, Decision, DecisionRequest, Fault, HOLD_MS, Step},
+    wire::{Action, Anchor, Decision, DecisionRequest, Fault, HOLD_MS, RemoveRequest, Step},
 };
 
 use super::{calm::settled, world::World};
 use crate::{
-    Executed, Now, Outcome,
+    Executed, Now, Outcome, WalkLimits,
     eviction::LargeInUse,
     table::range::shortage::Shortage,
     tests::{
@@ -237,6 +240,38 @@ fn an_invalidation_a_clear_or_a_lost_decision_turns_an_intent_into_a_removal() {
         prepared.apply(1);
         assert_eq!(prepared.run(1, "exists KEY").as_deref(), Ok(":0"));
     }
+}
+
+#[test]
+fn an_invalidation_does_not_finish_a_range_that_it_has_passed_during_a_takeover() {
+    let Prepared { mut world, .. } = Prepared::new("set KEY 1", "set KEY 2");
+    world.hand_over(0, 1);
+    world.apply_state_on_all();
+    let (engine, now, mut selection) = (world.nodes[1].engine.clone(), world.now(), world.selection(1, 0));
+    selection.ranges.retain(|wanted| wanted.range.0 < 2);
+    // The takeover ends between the shards of the two ranges.
+    let (world, shards) = (RefCell::new(world), Cell::new(0));
+    let stop = || {
+        if shards.replace(shards.get() + 1) == 1 {
+            world.borrow_mut().deliver_all();
+        }
+        false
+    };
+    let removal = engine.remove(None, &RemoveRequest { selection, tags: vec!["t"] }, now, WalkLimits::whole(&stop));
+    assert_eq!(removal.unwrap().done, [RangeId(1)]);
+}
+
+#[test]
+fn a_decided_write_is_applied_with_too_few_replicas() {
+    let mut prepared = Prepared::new("set KEY 1", "set KEY 2");
+    prepared.step(0, prepared.decide());
+    let patch = SettingsPatch { min_in_sync: Some(2), ..SettingsPatch::default() };
+    assert!(prepared.world.log.propose(Command::PatchSettings { patch }).is_ok());
+    prepared.world.down(1);
+    prepared.world.apply_state_on_all();
+    prepared.apply(0);
+    assert_eq!(prepared.world.get(0, &prepared.key), Ok(Some("2".to_owned())));
+    assert!(matches!(prepared.run(0, "set KEY 3"), Err(Fault::NotEnoughCopies { .. })));
 }
 
 #[test]

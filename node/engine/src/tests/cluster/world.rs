@@ -62,7 +62,7 @@ pub(super) struct Focus {
 
 /// One incarnation of a node.
 pub(super) struct Node {
-    pub(super) engine: Engine,
+    pub(super) engine: Arc<Engine>,
     lease: Arc<Held>,
     pub(super) boot: u64,
     pub(super) incarnation: Incarnation,
@@ -91,7 +91,7 @@ impl Node {
             run: incarnation,
             ..Options::new(log.range_bits)
         };
-        Self { engine: Engine::new(options), lease, boot, incarnation, disk: disk.unwrap_or_default() }
+        Self { engine: Engine::new(options).into(), lease, boot, incarnation, disk: disk.unwrap_or_default() }
     }
 
     pub(super) fn applied_index(&self) -> u64 {
