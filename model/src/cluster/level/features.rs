@@ -49,6 +49,8 @@ impl FeatureLevel {
     pub const BOUNDED_SUMS: Self = Self::V8;
     /// Transactions commit with intents and one decision, whatever their size, and so do `MSET` and `DEL`.
     pub const ATOMIC_COMMITS: Self = Self::V8;
+    /// A new TTL is replicated without its item's value.
+    pub const TTL_EDITS: Self = Self::V8;
 
     /// Lists the main features of this release that a cluster at this level lacks, as operators know them.
     pub fn missing_features(self) -> String {

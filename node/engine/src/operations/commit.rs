@@ -84,7 +84,7 @@ impl Engine {
                     is_new: is_whole,
                     has_row: true,
                 };
-                let edit = staged.edit();
+                let edit = staged.edit(context.info.edits_ttls);
                 if let Some(replaced) =
                     self.apply_put(context, shard, (incoming, edit.as_ref()), existing, (id, result), waits)
                 {

@@ -67,7 +67,8 @@ impl Engine {
             |record: &Record| Some(Record { block: record.block.without_dictionary()?, ..*record });
         let plain = staged.record.as_ref().and_then(without_dictionary);
         let record = plain.as_ref().or(staged.record.as_ref());
-        let edit = staged.edit().filter(|_| !self.has_backend_for(info, shard, op.hash, op.key.as_bytes()));
+        let edit =
+            staged.edit(info.edits_ttls).filter(|_| !self.has_backend_for(info, shard, op.hash, op.key.as_bytes()));
         let delta = edit.and_then(|edit| {
             Delta::new(shard.slots.get(shard.held_record(context, op, staged)?).block(), &edit, &record?.block)
         });

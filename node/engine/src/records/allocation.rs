@@ -22,7 +22,7 @@ use std::{
 
 use ringhold_model::structure::size_class;
 
-use super::head::{HAS_DICTIONARY, StoredHead};
+use super::head::{HAS_DICTIONARY, Outside, StoredHead};
 use crate::seal::{Dictionary, REFERENCE_BYTES};
 
 /// The size of a block's fixed overhead: everything except the key, metadata, tags and value.
@@ -174,8 +174,13 @@ impl Allocation {
         (self.start().owners.load(Acquire) == 1).then(|| unsafe { &mut (*self.0.as_ptr()).head })
     }
 
+    /// Returns the record's bytes, which follow the header unless they are shared.
     #[inline]
     pub(super) fn bytes(&self) -> &[u8] {
+        if let Some(Outside::Bytes(shared)) = self.head().outside() {
+            std::hint::cold_path();
+            return shared.as_slice();
+        }
         // SAFETY: by the type's invariant, `length` initialised bytes follow the prefix.
         unsafe { slice::from_raw_parts(self.0.add(1).cast().as_ptr(), self.length()) }
     }

@@ -25,7 +25,7 @@ use smallvec::SmallVec;
 use super::{
     Contents, ContentsRef, Structure,
     allocation::Allocation,
-    head::{HAS_ROW, HAS_STALE_WINDOW, Head, IS_PACKED, IS_SEALED, LOW_48, STALE_BYTES, Shape, StoredHead},
+    head::{HAS_ROW, HAS_STALE_WINDOW, Head, IS_PACKED, IS_SEALED, LOW_48, Outside, STALE_BYTES, Shape, StoredHead},
     spare, stub,
 };
 
@@ -33,6 +33,7 @@ mod dictionary;
 mod fields;
 mod patch;
 mod relocation;
+mod sharing;
 mod stale;
 mod stored;
 mod wire;
@@ -83,7 +84,9 @@ impl Block {
         head.0[0] = head.0[0] & !IS_PACKED | if matches!(contents, Contents::Packed(_)) { IS_PACKED } else { 0 };
         Self(match contents {
             Contents::Packed(members) => spare::filled(head.into(), [before, &members]),
-            Contents::Tree(structure) => Allocation::new(StoredHead::Structure(Box::new((head, structure))), [before]),
+            Contents::Tree(tree) => {
+                Allocation::new(StoredHead::Outside(Box::new((head, Outside::Tree(tree)))), [before])
+            }
         })
     }
 
@@ -110,7 +113,7 @@ impl Block {
     /// Returns the members, if they are stored in a tree outside the block.
     #[inline]
     pub(super) fn tree(&self) -> Option<&Structure> {
-        if let StoredHead::Structure(held) = self.0.head() { Some(&held.1) } else { None }
+        if let Outside::Tree(tree) = self.0.head().outside()? { Some(tree) } else { None }
     }
 
     /// Whether the value must be opened (decrypted, decompressed or assembled from members) before it is sent to a
@@ -165,7 +168,7 @@ impl Block {
         }
     }
 
-    /// Copies the block into a new allocation, so that it can be given another version.
+    /// Copies the block into a new allocation.
     #[inline]
     pub(crate) fn copied(&self) -> Self {
         Self(Allocation::new(self.0.head().clone(), [self.0.bytes()])).with_dictionary_of(self)
@@ -194,14 +197,6 @@ impl Block {
     #[inline]
     pub(crate) fn set_version(&mut self, version: Version) {
         self.0.head_mut().expect("a new block has one owner").set_version(version);
-    }
-
-    /// Sets the version, on a copy of the block if it is shared.
-    pub(crate) fn set_version_or_copy(&mut self, version: Version) {
-        if self.0.head_mut().is_none() {
-            *self = self.copied();
-        }
-        self.set_version(version);
     }
 
     /// The version of the record.

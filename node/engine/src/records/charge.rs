@@ -12,7 +12,7 @@ pub(crate) const INDEX_BYTES: u64 = 4;
 pub(crate) const TAG_BYTES: u64 = 48;
 
 /// The size of the boxed header that points to a structure's tree.
-const STRUCTURE_BYTES: u64 = 48;
+const STRUCTURE_BYTES: u64 = 56;
 
 /// A function that computes an item's memory charge.
 pub type Charge = fn(&Block) -> u64;

@@ -10,6 +10,8 @@ use ringhold_model::{
     value::Kind,
 };
 
+use super::shared_bytes::SharedBytes;
+
 pub(super) const LOW_48: u64 = (1 << 48) - 1;
 const LOW_40: u64 = (1 << 40) - 1;
 /// Two flags in the header's first word. `HAS_ROW` says that the record has a stub, and `IS_SEALED` that its in-memory
@@ -133,13 +135,22 @@ impl Shape {
 }
 
 /// The header as a block stores it. The enum is no larger than [`Head`]: the `form` byte is never zero, so the compiler
-/// can use zero there as the discriminant of `Structure`.
+/// can use zero there as the discriminant of `Outside`.
 #[derive(Debug)]
 pub(super) enum StoredHead {
     /// The value, or the packed members, are in the block's bytes.
     Value { epoch: u32, epoch_high: u8, form: NonZeroU8, lengths: u16, rest: [u64; 2] },
-    /// The members are in a tree outside the block.
-    Structure(Box<(Head, Structure)>),
+    /// A part of the record is outside the block.
+    Outside(Box<(Head, Outside)>),
+}
+
+/// The part of a record that its versions share.
+#[derive(Clone, Debug)]
+pub(super) enum Outside {
+    /// The members of a structure.
+    Tree(Structure),
+    /// All bytes of a large record, in place of the block's own.
+    Bytes(SharedBytes),
 }
 
 const _: () = assert!(size_of::<StoredHead>() == size_of::<Head>(), "every item would pay for it");
@@ -150,12 +161,13 @@ const FORM: NonZeroU8 = NonZeroU8::new(0x80).expect("it is not zero");
 const FORM_OF_HEAD: u8 = !(FORM.get() | (HAS_DICTIONARY >> 40) as u8);
 
 impl Clone for StoredHead {
-    /// The copy lacks [`HAS_DICTIONARY`], because it does not count as a reference.
+    /// The copy lacks [`HAS_DICTIONARY`], because it does not count as a reference. It also lacks [`Outside::Bytes`],
+    /// because its block gets bytes of its own.
     #[inline]
     fn clone(&self) -> Self {
-        match self {
-            Self::Value { .. } => self.read(|head| head).into(),
-            Self::Structure(held) => Self::Structure(held.clone()),
+        match self.outside() {
+            Some(Outside::Tree(tree)) => Self::Outside(Box::new((self.read(|head| head), Outside::Tree(tree.clone())))),
+            Some(Outside::Bytes(_)) | None => self.read(|head| head).into(),
         }
     }
 }
@@ -182,8 +194,13 @@ impl StoredHead {
                 let (epoch, form) = (u64::from(epoch) | u64::from(epoch_high) << 32, form.get() & FORM_OF_HEAD);
                 part(Head([epoch | u64::from(form) << 40 | u64::from(lengths) << 48, second, third]))
             }
-            Self::Structure(ref held) => part(held.0),
+            Self::Outside(ref held) => part(held.0),
         }
+    }
+
+    #[inline(always)]
+    pub(super) fn outside(&self) -> Option<&Outside> {
+        if let Self::Outside(held) = self { Some(&held.1) } else { None }
     }
 
     /// Whether the given flag bit is set.
@@ -191,7 +208,7 @@ impl StoredHead {
     pub(super) fn has(&self, bit: u64) -> bool {
         match self {
             Self::Value { form, .. } => form.get() & (bit >> 40) as u8 != 0,
-            Self::Structure(held) => held.0.0[0] & bit != 0,
+            Self::Outside(held) => held.0.0[0] & bit != 0,
         }
     }
 
@@ -202,7 +219,7 @@ impl StoredHead {
                 (*epoch, *epoch_high) = (version.epoch.0 as u32, (version.epoch.0 >> 32) as u8);
                 *second = (*second & !LOW_48) | (version.seq & LOW_48);
             }
-            Self::Structure(held) => held.0 = held.0.with_version(version),
+            Self::Outside(held) => held.0 = held.0.with_version(version),
         }
     }
 }

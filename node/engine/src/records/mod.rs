@@ -8,7 +8,7 @@
 //! The limits hold at all times (guarantee 8 in docs/reference/correctness.md), because room is reserved before a
 //! record is inserted and released only after it is removed.
 //!
-//! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
+//! Reading order: `block` (with `head`, `allocation` and `shared_bytes`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
 //! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores. `tags` and `key_tree`
 //! (with `directory` and `key_leaf`) find records by tag and by prefix.
 
@@ -29,6 +29,7 @@ pub(super) mod prefetch;
 pub(super) mod reason;
 pub(super) mod removals;
 mod rows;
+mod shared_bytes;
 pub(super) mod slab;
 mod spare;
 mod split_map;

@@ -58,6 +58,8 @@ pub(crate) struct SpaceInfo {
     pub defers_rows: bool,
     /// Whether the cluster has [`STORED_STRUCTURES`](ringhold_model::FeatureLevel::STORED_STRUCTURES).
     pub stores_structures: bool,
+    /// Whether the cluster has [`TTL_EDITS`](ringhold_model::FeatureLevel::TTL_EDITS).
+    pub edits_ttls: bool,
     /// Whether this is the backend that Redis commands use.
     pub is_default: bool,
     /// The kinds of rows that the space has had on this node. All views of the space share it.

@@ -115,14 +115,18 @@ impl Staged {
     }
 
     /// Returns a single edit that turns the base into the staged record, or `None` if the replicas need the whole
-    /// record. The edit of a string has one member, whose name is an offset.
-    pub(crate) fn edit(&self) -> Option<Edit<'_>> {
+    /// record. The edit of a string has one member, whose name is an offset. With `edits_ttls`, it has none if only the
+    /// TTL has changed.
+    pub(crate) fn edit(&self, edits_ttls: bool) -> Option<Edit<'_>> {
         if let (Difference::Span(span, name), Some(Record { block, .. })) = (&self.difference, &self.record) {
             let put = vec![Member { name, value: block.value().get(span.clone())? }];
             return Some(Edit { put, ..Edit::new(block.data_type()) });
         }
         let (Difference::Members(packed), Some(record)) = (&self.difference, &self.record) else { return None };
-        let (structure, mut edit) = (record.block.structure()?, Edit::new(record.block.data_type()));
+        let mut edit = Edit::new(record.block.data_type());
+        let Some(structure) = record.block.structure() else {
+            return (edits_ttls && !edit.kind.is_structure()).then_some(edit);
+        };
         for Member { name, .. } in members::members(packed).flatten() {
             match structure.get(name) {
                 Some(value) => edit.put.push(Member { name, value }),

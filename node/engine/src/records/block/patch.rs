@@ -1,4 +1,4 @@
-//! Overwrites part of a string, with a single copy of the rest.
+//! Overwrites part of a string, with at most one copy of the rest.
 
 use ringhold_model::value::Kind;
 
@@ -16,7 +16,12 @@ impl Block {
         let (all, value) = (self.0.bytes(), self.value());
         let (kept, end) = (offset.min(value.len()), (offset + bytes.len()).min(value.len()));
         let parts = [&all[..self.value_at() + kept], &vec![0; offset - kept], bytes, &value[end..]];
-        let block = Self(spare::filled(self.head().into(), parts));
+        let shared = (offset == value.len()).then(|| self.shared_with(bytes)).flatten();
+        let build = |head: Head| match &shared {
+            Some(shared) => Self::sharing(head, shared.clone()),
+            None => Self(spare::filled(head.into(), parts)),
+        };
+        let block = build(self.head());
         // Text stays text if whole characters are replaced by whole characters, which spares a scan of the value.
         let starts_character = |at: usize| value.get(at).is_none_or(|byte| byte & 0xc0 != 0x80);
         let stays_text = self.data_type() == Kind::Text && starts_character(kept) && starts_character(end);
@@ -26,7 +31,7 @@ impl Block {
         }
         let head = Head::new(self.head().shape(), (kind, self.strategy()), self.created_at_ms())?;
         let head = Head([head.0[0] | self.head().0[0] & super::HAS_STALE_WINDOW, head.0[1], head.0[2]]);
-        Some(Self(spare::filled(head.with_version(self.version()).into(), parts)))
+        Some(build(head.with_version(self.version())))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Edits of a structure's members or of a string's bytes, which are replicated instead of the whole record (rule S2).
+//! Edits of a structure's members, a string's bytes or only a TTL, which are replicated instead of the whole record (rule S2).
 //!
 //! Effects are applied in order, so a replica has the version that an edit builds on. A pending member may not have
 //! that version yet, and gets the resulting record in a later chunk instead. It still keeps the unapplied edit in its
@@ -44,6 +44,9 @@ impl Delta {
     /// Encodes an edit of the record `current`. Returns `None` if the edit is not smaller than the record, which is
     /// then sent whole. `edited` is the result of the edit.
     pub(crate) fn new(current: &Block, edit: &Edit<'_>, edited: &Block) -> Option<Box<Self>> {
+        if changes_only_ttl(edit) && !edited.is_renewal_of(current) {
+            return None;
+        }
         let replicated = Edit { ttl: None, when: Vec::new(), ..edit.clone() };
         let mut bytes = encode(&replicated).ok()?;
         if let Some(hash) = edited.expiring_fields() {
@@ -100,6 +103,7 @@ impl Unapplied {
             false => return None,
             true if FailPoint::KeepEditsLocal.is_set() => current.copied(),
             true if edit.kind.is_structure() => edited(current, &edit, deadlines)?,
+            true if changes_only_ttl(&edit) => current.renewed(),
             // This node may have compressed a value that is still plain at the primary.
             true => patched(current.without_dictionary().as_ref().unwrap_or(current), &edit)?,
         };
@@ -107,6 +111,11 @@ impl Unapplied {
         let Self { deadline_ms, accessed_at_ms, access_count, .. } = *self;
         Some(Record { block, deadline_ms, accessed_at_ms, access_count })
     }
+}
+
+/// Returns whether this is the edit of a value that stays as it is.
+fn changes_only_ttl(edit: &Edit<'_>) -> bool {
+    !edit.kind.is_structure() && edit.put.is_empty()
 }
 
 fn edited(current: &Block, edit: &Edit<'_>, deadlines: &[u8]) -> Option<Block> {

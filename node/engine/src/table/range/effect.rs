@@ -252,9 +252,10 @@ impl Keyed for Effect {
     fn bytes(&self) -> usize {
         let head = HEAD_BYTES
             + self.reply.as_deref().map_or(0, |(ForRetries::Reply(bytes) | ForRetries::Results(bytes))| bytes.len());
-        // An edited string shares nothing with its previous version, so it counts in full.
-        let is_string = || self.stored().is_some_and(|block| block.structure().is_none());
-        if let Some(delta) = self.delta.as_ref().filter(|_| !is_string()) {
+        // An edited string that shares nothing with its previous version counts in full.
+        let former = self.before.as_ref().map(|record| &record.block);
+        let is_copy = |block: &Block| block.structure().is_none() && !block.shares_bytes_with(former);
+        if let Some(delta) = self.delta.as_ref().filter(|_| !self.stored().is_some_and(is_copy)) {
             return head + self.key().len() + delta.bytes();
         }
         let payload = match &self.change {

@@ -70,6 +70,13 @@ impl Log {
         outcome
     }
 
+    /// Appends a state that differs only in its feature level, which no command can lower.
+    pub(super) fn set_level(&mut self, level: FeatureLevel) {
+        let mut state = ClusterState::clone(self.now());
+        (state.level, state.applied) = (level, state.applied + 1);
+        self.states.push(Arc::new(state));
+    }
+
     fn made(&mut self, command: Command) -> Reply {
         self.propose(command).expect("the world proposes nothing that is refused")
     }

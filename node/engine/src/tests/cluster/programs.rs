@@ -98,10 +98,13 @@ fn a_change_to_part_of_a_string_is_replicated_without_the_rest() {
     assert!(run(&mut world, 0, "setrange KEY 20000 end").1 > 20_000);
     for commands in [
         "append KEY more",
+        "expire KEY 100",
+        "persist KEY",
         "expire KEY 100; setrange KEY 5 abc; setrange KEY 2 x",
         "setbit KEY 0 1",
         "setrange KEY 30000 far",
         "bitfield KEY set u8 #1 65",
+        "pexpire KEY 90000",
     ] {
         let (replies, sent) = run(&mut world, 0, commands);
         assert!(replies.is_ok() && (1..200).contains(&sent), "{commands}: {sent} bytes");
@@ -115,4 +118,10 @@ fn a_change_to_part_of_a_string_is_replicated_without_the_rest() {
         let reply = run(&mut world, 1, command).0;
         assert!(reply.as_deref().is_ok_and(|reply| reply.ends_with(expected)), "{command}: {reply:?}");
     }
+    assert_eq!(run(&mut world, 1, "ttl KEY").0.as_deref(), Ok(":90"));
+    // The nodes of the previous release need the whole value for a new TTL.
+    world.log.set_level(ringhold_model::FeatureLevel::V7);
+    world.apply_state_on_all();
+    world.deliver_all();
+    assert!(run(&mut world, 1, "expire KEY 5").1 > 30_000);
 }

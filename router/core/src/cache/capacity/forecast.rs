@@ -27,8 +27,10 @@ use crate::{
 const HEAD_BYTES: u64 = 32;
 /// The bytes of a record's slot and its share of the index.
 const SLOT_BYTES: u64 = 60;
-/// The bytes that one tag uses in the tag index. The root of a structure's tree has the same size.
-const PART_BYTES: u64 = 48;
+/// The bytes that one tag uses in the tag index.
+const TAG_BYTES: u64 = 48;
+/// The bytes of the root of a structure's tree.
+const ROOT_BYTES: u64 = 64;
 /// The bytes that encryption adds to a value.
 const SEAL_BYTES: u64 = 38;
 /// The bytes of a stub, which stays in memory in place of a value that a backend holds.
@@ -226,7 +228,7 @@ impl Capacity {
             }
             _ => size_class(head + record.size() + seal),
         };
-        Footprint { items: u64::from(!is_stub), bytes: block + SLOT_BYTES + record.tags.len() as u64 * PART_BYTES }
+        Footprint { items: u64::from(!is_stub), bytes: block + SLOT_BYTES + record.tags.len() as u64 * TAG_BYTES }
     }
 
     /// Returns the first limit that a write would exceed.
@@ -310,7 +312,7 @@ fn structure_bytes(head: u64, record: &NewRecord<'_>, seal: u64) -> u64 {
     };
     // `seal` is the encryption overhead per value. Add a quarter to it, which is the most that the allocator rounds up
     // by.
-    size_class(head) + PART_BYTES + tree.bytes() + tree.len() * seal * 5 / 4
+    size_class(head) + ROOT_BYTES + tree.bytes() + tree.len() * seal * 5 / 4
 }
 
 /// Returns a function that, given one node's limit, computes how many of its items or bytes a write to the key with
