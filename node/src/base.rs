@@ -13,7 +13,7 @@ use ringhold_engine::Engine;
 use ringhold_model::wire::{Channel, Fault, LeasesReply, Method, ProgressReply};
 use ringhold_raft::Handle;
 use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline, Pace, overload::Report};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use crate::clock::Clock;
 
@@ -24,6 +24,8 @@ const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The interval at which background tasks, such as the expiry sweep, run on an idle node.
 const IDLE_PERIOD: Duration = Duration::from_millis(400);
+/// The shortest interval of the tasks that poll for chores, while there are none. It is that of the expiry sweep.
+const NO_CHORES_PERIOD: Duration = Duration::from_millis(100);
 /// Timeout of a call to the leader, which must confirm its leadership with a possibly distant majority.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -38,6 +40,8 @@ pub(crate) struct Base {
     pub(crate) clock: Clock,
     /// The timers of the background tasks, which slow down while the node is idle.
     pub(crate) pace: Pace,
+    /// Is notified as soon as a replica is found to be late, so that no timer delays its exclusion.
+    pub(crate) late_members: Notify,
     pub(crate) overload: Report,
     /// The connector for calls to other nodes. It is set once, when replication starts.
     pub(crate) connector: OnceLock<Arc<dyn Connector>>,
@@ -58,6 +62,7 @@ impl Base {
             clock: Clock::new(control.agreed_time()),
             control,
             pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
+            late_members: Notify::new(),
             overload: Report::default(),
             connector: OnceLock::new(),
             leaving: AtomicBool::new(false),
@@ -74,6 +79,12 @@ impl Base {
     /// Returns the engine, which the first call takes from `create`.
     pub(crate) fn engine_or_init(&self, create: impl FnOnce() -> Engine) -> &Engine {
         self.engine.get_or_init(create)
+    }
+
+    /// Waits for the next run of a task that polls for [chores](Engine::has_chores). Plain requests cause none, so a lightly
+    /// used node wakes up less often.
+    pub(crate) fn next_poll(&self, period: Duration) -> impl Future<Output = ()> {
+        self.pace.next(if self.engine().is_none_or(Engine::has_chores) { period } else { period.max(NO_CHORES_PERIOD) })
     }
 
     /// Publishes that the engine has applied the state at `index`.

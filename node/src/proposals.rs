@@ -30,12 +30,12 @@ pub(crate) async fn run(base: &Base, tiering: &Tiering) {
 
 /// Proposes promotions of filled replicas and removals of retired ones, one batch at a time.
 async fn propose_changes(base: &Base, tiering: &Tiering) {
-    let mut tick = base.pace.next(POLL_INTERVAL);
+    let mut tick = base.next_poll(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
         // the interval.
-        tick = base.pace.next(POLL_INTERVAL);
+        tick = base.next_poll(POLL_INTERVAL);
         let Some(engine) = base.engine() else { continue };
         let (promoted, mut removed) = partition(engine.proposals(CHANGES_MAX));
         if base.is_leaving() {
@@ -63,7 +63,11 @@ async fn propose_changes(base: &Base, tiering: &Tiering) {
 async fn report_exclusions(base: &Base, tiering: &Tiering) {
     let mut silences = Silences::new();
     loop {
-        base.pace.next(POLL_INTERVAL).await;
+        tokio::select! {
+            biased;
+            () = base.next_poll(POLL_INTERVAL) => {}
+            () = base.late_members.notified() => {}
+        }
         let awaited_disks = tiering.exclusions();
         if let Some(engine) = base.engine() {
             let mut members = engine.exclusions(&mut silences);

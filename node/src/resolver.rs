@@ -46,7 +46,7 @@ impl Resolver<'_> {
     async fn resolve_all(&self) {
         let (mut running, mut ids, mut last) = (FuturesUnordered::new(), BTreeSet::new(), 0);
         loop {
-            let mut tick = std::pin::pin!(self.node.base.pace.next(RESOLVE_EVERY));
+            let mut tick = std::pin::pin!(self.node.base.next_poll(RESOLVE_EVERY));
             loop {
                 tokio::select! {
                     biased;

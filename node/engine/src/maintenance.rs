@@ -1,7 +1,7 @@
 //! Background work in bounded steps: frees expired, cleared and wiped records, evicts down to limits that have been
 //! lowered, builds prefix indexes, and advances the simulations.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use super::{
     adviser::Simulator,
@@ -25,6 +25,14 @@ const FIELDS_PER_STEP: u32 = 1_024;
 const ROUTER_SILENT_MS: u64 = 600_000;
 
 impl Engine {
+    /// Returns whether there may be proposals, late members, intents or rows, which background tasks must attend to.
+    pub fn has_chores(&self) -> bool {
+        let shared = &self.shared;
+        [&shared.ranges.has_proposals, &shared.has_tiers, &shared.has_rows].iter().any(|flag| flag.load(Relaxed))
+            || self.has_late_members()
+            || self.has_transactions()
+    }
+
     /// Does a bounded amount of background work. Returns `true` if more work is waiting and it should be called again
     /// soon.
     ///

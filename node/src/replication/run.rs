@@ -217,6 +217,9 @@ async fn tick(shared: &Arc<Shared>, cancel: &CancellationToken) {
         }
         if let Some(engine) = shared.replication.base.engine() {
             engine.nudge();
+            if engine.has_late_members() {
+                shared.replication.base.late_members.notify_one();
+            }
         }
         read_notes.send(&shared.replication.base, &shared.callers);
         if shared.has_waiting.swap(false, Relaxed) || shared.probes_idle_peers() {

@@ -32,7 +32,7 @@ pub(super) async fn run(tiering: &Tiering, (rows, store): (Rows, &Store)) {
     let (backend, budget) = (backend_of(rows), Budget::default());
     loop {
         tokio::select! {
-            () = tiering.base.pace.next(POLL_INTERVAL) => {
+            () = tiering.base.next_poll(POLL_INTERVAL) => {
                 // A journal's row also stops being awaited, without a deletion, once it is found to wait for its backend.
                 if rows == Rows::Journal {
                     store.removed.notify_waiters();

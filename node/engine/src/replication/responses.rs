@@ -266,6 +266,11 @@ impl Engine {
         }
     }
 
+    /// Returns whether [`Engine::exclusions`] may report a member.
+    pub fn has_late_members(&self) -> bool {
+        self.shared.ranges.has_late_members.load(Relaxed)
+    }
+
     /// Returns at most `max` membership proposals from the ranges that this node leads.
     pub fn proposals(&self, max: usize) -> Vec<MembershipProposal> {
         let mut proposals = Vec::new();

@@ -130,6 +130,7 @@ impl Engine {
             local: Local::new(&options.local, &options.local_tiers, options.run),
             dirty: Dirty::default(),
             has_tiers: AtomicBool::new(false),
+            has_rows: AtomicBool::new(false),
             due_hashes: Default::default(),
             has_placeholders: AtomicBool::new(false),
             loads: Loads::default(),

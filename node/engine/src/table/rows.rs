@@ -45,6 +45,7 @@ impl Shared {
         if block.is_placeholder() {
             self.has_placeholders.store(true, Relaxed);
         }
+        self.has_rows.store(true, Relaxed);
         info.seen_rows.any.store(true, Relaxed);
         info.seen_rows.local.fetch_or(self.local.has_row_of(info.backend, block), Relaxed);
     }

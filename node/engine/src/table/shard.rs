@@ -77,6 +77,8 @@ pub(crate) struct Shared {
     /// skip the checks for such records. Relaxed ordering is enough, because a thread that still reads `false` behaves
     /// as if it had run before the first such record was stored.
     pub has_tiers: AtomicBool,
+    /// Whether any record has had a row since the node started.
+    pub has_rows: AtomicBool,
     /// Whether this node has ever held a placeholder. It is set under the lock of the placeholder's shard.
     pub has_placeholders: AtomicBool,
     pub loads: Loads,

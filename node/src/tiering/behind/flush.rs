@@ -44,7 +44,7 @@ pub(in crate::tiering) async fn run(tiering: &Tiering, (backend, store): (Backen
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let mut progress = Progress::default();
     loop {
-        tiering.base.pace.next(POLL_INTERVAL).await;
+        tiering.base.next_poll(POLL_INTERVAL).await;
         let Some(engine) = tiering.engine().filter(|engine| engine.has_behind()) else { continue };
         let is_resumed = progress.resume_after.is_some();
         match pass(tiering, engine, (backend, store), &mut progress).await {

@@ -29,7 +29,7 @@ const READS: usize = 4;
 pub(super) async fn run(tiering: &Tiering, (backend, store): (Backend, &Store)) {
     let mut last_complete: Option<(u64, Instant)> = None;
     loop {
-        tiering.base.pace.next(POLL_INTERVAL).await;
+        tiering.base.next_poll(POLL_INTERVAL).await;
         let lacking_since = tiering.stores.lacking_since();
         let Some(engine) = tiering.engine() else { continue };
         let applied_index = engine.applied_index();

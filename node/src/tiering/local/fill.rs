@@ -28,7 +28,7 @@ pub(super) async fn run(tiering: &Tiering) {
         if pause < PAUSE_MAX / 2 {
             tokio::time::sleep(pause).await;
         } else {
-            tiering.base.pace.next(PAUSE_MAX).await;
+            tiering.base.next_poll(PAUSE_MAX).await;
         }
         let Some(engine) = tiering.engine() else { continue };
         let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();

@@ -25,12 +25,12 @@ const BATCHES: usize = 8;
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) async fn run(tiering: &Tiering) {
-    let mut tick = tiering.base.pace.next(POLL_INTERVAL);
+    let mut tick = tiering.base.next_poll(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the loop does not pause after an iteration that took longer than
         // the interval.
-        tick = tiering.base.pace.next(POLL_INTERVAL);
+        tick = tiering.base.next_poll(POLL_INTERVAL);
         let Some(engine) = tiering.engine() else { continue };
         let (mut after, mut is_complete) = (None, true);
         while is_complete {

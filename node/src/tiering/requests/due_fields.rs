@@ -21,7 +21,7 @@ const WRITES_MAX: usize = 32;
 
 pub(crate) async fn remove_due_fields(tiering: &Tiering) {
     loop {
-        tiering.base.pace.next(POLL_INTERVAL).await;
+        tiering.base.next_poll(POLL_INTERVAL).await;
         let Some(engine) = tiering.engine() else { continue };
         let write = |(location, key)| write(tiering, engine, location, key);
         stream::iter(engine.take_due_hashes()).for_each_concurrent(WRITES_MAX, write).await;
