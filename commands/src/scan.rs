@@ -6,6 +6,8 @@ use crate::{Args, Error, glob, number};
 
 /// The page size without the option `COUNT`.
 const COUNT_DEFAULT: usize = 10;
+/// The same for `SCAN`, where a page of ten keys would cost almost as much, because each page is a call to the nodes.
+const KEYS_COUNT_DEFAULT: usize = 100;
 /// The maximum page size. `COUNT` is only a hint, so larger values are capped.
 const COUNT_MAX: i64 = 10_000;
 
@@ -42,8 +44,8 @@ impl<'a> ScanOptions<'a> {
     pub fn parse(args: &Args<'a>, target: ScanTarget) -> Result<Self, Error> {
         let mut args = args.iter().copied();
         let cursor = Self::parse_cursor(args.next().unwrap_or_default())?;
-        let mut options =
-            Self { cursor, glob: &[], pattern: None, count: COUNT_DEFAULT, type_name: None, omits_values: false };
+        let count = if target == ScanTarget::Keys { KEYS_COUNT_DEFAULT } else { COUNT_DEFAULT };
+        let mut options = Self { cursor, glob: &[], pattern: None, count, type_name: None, omits_values: false };
         while let Some(option) = args.next() {
             let mut value = || args.next().ok_or(Error::SYNTAX);
             match (option.to_ascii_lowercase().as_slice(), target) {

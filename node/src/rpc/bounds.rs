@@ -69,15 +69,19 @@ pub(super) fn as_step<T>(stop: Stop<'_>, walk: impl FnOnce(WalkLimits<'_>) -> T)
     walk(WalkLimits::step(stop, &|| end.has_passed()))
 }
 
-/// Runs a walk on the worker if it is the namespace's turn, and asks it to stop unless it is short. Handing a short walk to
+/// Runs a walk on the worker if it is the namespace's turn, and gives it up unless it is short. Handing a short walk to
 /// another thread and back costs about as much as the walk.
 pub(super) fn on_worker<T>(share: Share, walk: impl FnOnce(Stop<'_>) -> T) -> Option<T> {
-    share.may_start().then(|| {
-        let (start, reads) = (Instant::now(), Cell::new(0));
-        let result = walk(&|| reads.replace(reads.get() + 1) >= WORKER_READS_MAX || start.elapsed() >= WORKER_SLICE);
-        share.charge(start.elapsed());
-        result
-    })
+    if !share.may_start() {
+        return None;
+    }
+    let (start, reads, is_stopped) = (Instant::now(), Cell::new(0), Cell::new(false));
+    let result = walk(&|| {
+        is_stopped.set(reads.replace(reads.get() + 1) >= WORKER_READS_MAX || start.elapsed() >= WORKER_SLICE);
+        is_stopped.get()
+    });
+    share.charge(start.elapsed());
+    (!is_stopped.get()).then_some(result)
 }
 
 #[cfg(test)]
@@ -109,12 +113,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_walk_on_a_worker_is_bounded_by_its_reads_and_by_time() {
-        assert_eq!(on_worker(Share::NO_NAMESPACE, poll_until_stopped), Some(WORKER_READS_MAX.into()));
+        let reading = |reads: u32| on_worker(Share::NO_NAMESPACE, |stop| (0..reads).any(|_| stop()));
+        assert_eq!((reading(WORKER_READS_MAX), reading(WORKER_READS_MAX + 1)), (Some(false), None));
         let slow = |stop: Stop<'_>| {
             tokio::time::advance(WORKER_SLICE).now_or_never();
             stop()
         };
-        assert_eq!(on_worker(Share::NO_NAMESPACE, slow), Some(true));
+        assert_eq!(on_worker(Share::NO_NAMESPACE, slow), None);
     }
 
     #[test]

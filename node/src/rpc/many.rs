@@ -11,8 +11,8 @@ use ringhold_model::{
     pattern::Lookup,
     wire::{
         AnalyticsReply, Attribution, Fault, FirstKeysRequest, LargestKeysRequest, Method, Operation, RemoveRequest,
-        ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest, SurveyRequest, TaggedKeysRequest,
-        decode, decode_next,
+        ScanContent, ScanRequest, Selection, SharedRemoveRequest, StatsReply, StatsRequest, SurveyRequest,
+        TaggedKeysRequest, decode, decode_next,
     },
 };
 use ringhold_rpc::{Call, Deadline, Handled, fair::ThreadPermit};
@@ -37,6 +37,8 @@ use crate::{
 /// A walk over a space with at most this many records takes about a millisecond, so it bypasses the limit on concurrent
 /// walks.
 const SHORT_RECORDS_MAX: u64 = 10_000;
+/// The most keys of a page that is tried on the worker.
+const SHORT_PAGE_MAX: u32 = 256;
 /// Pause before retrying a removal that made no progress.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -99,18 +101,17 @@ async fn choose_walk(
     if backend != Backend::Memory && !matches!(method, Method::Remove | Method::SharedRemove | Method::Purge) {
         node.tiering.stores.require(backend)?;
     }
-    let is_short = engine.records_about(namespace, backend) <= SHORT_RECORDS_MAX;
     if method != Method::Purge {
         index_rebuild::wait_until_complete(&node.tiering, backend, deadline).await?;
-    }
-    if is_short {
-        return respond(node, request, None, deadline).await;
     }
     let whole = |stop: Stop<'_>| walk(&node.base, method, &request.body, stop, WalkLimits::whole(stop));
     if request.may_be_short
         && let Some(Ok(walked)) = on_worker(namespace.into(), whole)
     {
         return finish(node, request, walked, Bounds::of(method, deadline), deadline).await;
+    }
+    if engine.records_about(namespace, backend) <= SHORT_RECORDS_MAX {
+        return respond(node, request, None, deadline).await;
     }
     if matches!(method, Method::FirstKeys | Method::UncountedKeys | Method::TaggedKeys | Method::Count) {
         let (shared, list) = (node.clone(), (method, request.body.clone()));
@@ -256,7 +257,8 @@ struct Subject {
     key: (NamespaceId, Backend),
     operation: Operation,
     lookup: Lookup,
-    /// Whether the call only reads, by a pattern that is literal text and a final `*`. It is then tried on the worker.
+    /// Whether the call reads a small page of any keys, or reads by a pattern that is literal text and a final `*`. It is
+    /// then tried on the worker.
     may_be_short: bool,
 }
 
@@ -287,8 +289,15 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
         (_, pattern) => pattern.map_or(Lookup::Scan, Lookup::of),
     };
     let prefix = selection.pattern.and_then(|pattern| pattern.strip_suffix('*'));
-    let may_be_short = matches!(method, Method::FirstKeys | Method::UncountedKeys | Method::Count)
-        && prefix.is_some_and(|prefix| !prefix.is_empty() && !prefix.contains(['*', '?', '[']));
+    let may_be_short = match method {
+        Method::FirstKeys | Method::UncountedKeys | Method::Count => {
+            prefix.is_some_and(|prefix| !prefix.is_empty() && !prefix.contains(['*', '?', '[']))
+        }
+        Method::Scan if let (page, None) = read_scan(body)? => {
+            page.content == ScanContent::Info && page.records_max <= SHORT_PAGE_MAX && selection.pattern.is_none()
+        }
+        _ => false,
+    };
     let key = (selection.namespace, selection.backend);
     Ok(Some(Subject { view: selection.view, key, operation, lookup, may_be_short }))
 }

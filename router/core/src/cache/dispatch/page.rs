@@ -157,7 +157,8 @@ impl Dispatcher {
         room: Room,
         deadline: Deadline,
     ) -> Result<Page, Failure> {
-        let (from_hash, mut next, mut entries) = (*hashes.start(), hashes.end().checked_add(1), Vec::new());
+        let (from_hash, mut next) = (*hashes.start(), hashes.end().checked_add(1));
+        let mut entries = Vec::<Entry>::new();
         let shift = 64 - u32::from(self.view.load().state.range_bits.max(1));
         let ranges = ((hashes.end() - from_hash) >> shift) as usize + 1;
         let ask = |selection: Selection<'f>| {
@@ -172,7 +173,9 @@ impl Dispatcher {
         };
         let fan_out = FanOut { method: Method::Scan, filter, hashes };
         let coverage = self.gather(fan_out, ask, read_page, merge, deadline).await?;
-        entries.sort_unstable_by(|a, b| (a.hash, &a.key).cmp(&(b.hash, &b.key)));
+        // Entries are large, and this sort moves each only once.
+        entries.sort_by_cached_key(|entry| entry.hash);
+        entries.chunk_by_mut(|a, b| a.hash == b.hash).for_each(|same| same.sort_unstable_by(|a, b| a.key.cmp(&b.key)));
         Ok(Page { entries, next_hash: next, coverage })
     }
 }
