@@ -3,8 +3,7 @@
 
 use std::borrow::Cow;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
-use ringhold_model::value::Kind;
+use ringhold_model::{base64, value::Kind};
 
 use crate::{Value, number};
 
@@ -72,7 +71,7 @@ impl<'a> Value<'a> {
             true => Cow::Owned(serde_json::from_slice::<String>(self.stored).ok()?.into_bytes()),
             false => Cow::Borrowed(inner),
         };
-        if self.kind == Kind::Binary { STANDARD.decode(text).ok().map(Cow::Owned) } else { Some(text) }
+        if self.kind == Kind::Binary { base64::decode(&text).map(Cow::Owned) } else { Some(text) }
     }
 
     /// Adds `by` to an integer. With `takes_quoted`, a JSON string of digits counts as one and stays a string, because

@@ -5,9 +5,10 @@
 //! tokio, openraft or HTTP.
 //!
 //! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` →
-//! `document` → `stats` → `wire`. `text`, `json_text`, `events`, `metadata`, `limits`, `omitted` and `units` can be read
-//! on their own.
+//! `document` → `stats` → `wire`. `text`, `json_text`, `base64`, `events`, `metadata`, `limits`, `omitted` and `units` can
+//! be read on their own.
 
+pub mod base64;
 pub mod cluster;
 pub mod config;
 pub mod document;

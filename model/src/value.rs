@@ -6,11 +6,11 @@
 
 use std::borrow::Cow;
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
 use self::position::Position;
 use crate::{
+    base64,
     config::DataType,
     ids::Version,
     members::{Member, Score, first_deadline},
@@ -136,11 +136,10 @@ impl Kind {
         if self.is_structure() {
             return structure::to_json(self, value).into();
         }
-        let text = match std::str::from_utf8(value) {
-            Ok(text) if self == Self::Text => text.to_owned(),
-            _ => STANDARD.encode(value),
-        };
-        serde_json::Value::String(text).to_string().into_bytes().into()
+        match std::str::from_utf8(value) {
+            Ok(text) if self == Self::Text => serde_json::Value::from(text).to_string().into_bytes().into(),
+            _ => [b"\"", base64::encode(value).as_bytes(), b"\""].concat().into(),
+        }
     }
 
     /// Converts JSON text to a value of this kind. Returns `None` if the JSON does not have the required form.
@@ -152,7 +151,7 @@ impl Kind {
             return self.members_from_json(json).ok().map(Cow::Owned);
         }
         let text: String = serde_json::from_slice(json).ok()?;
-        Some(if self == Self::Text { text.into_bytes() } else { STANDARD.decode(text).ok()? }.into())
+        Some(if self == Self::Text { text.into_bytes() } else { base64::decode(text.as_bytes())? }.into())
     }
 
     /// Converts JSON text to the encoded members of a structure of this kind.
@@ -235,7 +234,7 @@ mod tests {
                 let shown: String = serde_json::from_slice(&json).unwrap();
                 match kind.data_type() {
                     DataType::String => prop_assert_eq!(shown.as_bytes(), bytes),
-                    _ => prop_assert_eq!(STANDARD.decode(shown).unwrap(), bytes),
+                    _ => prop_assert_eq!(base64::decode(shown.as_bytes()).unwrap(), bytes),
                 }
             }
         }

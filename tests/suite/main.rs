@@ -28,6 +28,7 @@ mod events;
 mod export;
 mod fairness;
 mod field_ttls;
+mod fields;
 mod health;
 mod hostile;
 mod hostile_tokens;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ringhold_model::{config::DataType, wire::Ttl};
+use ringhold_model::{base64, config::DataType, wire::Ttl};
 
 use super::{body, limits::Limits, scalar};
 use crate::{
@@ -105,45 +105,5 @@ pub fn lifetime(seconds: u64) -> Ttl {
 }
 
 fn is_base64_string(raw: &str) -> bool {
-    kind(raw) == JsonKind::String && unescape(raw).is_ok_and(|text| is_base64(text.as_bytes()))
-}
-
-/// Returns whether `text` is canonical base64: padded, in the standard alphabet (RFC 4648, section 4), and with unused
-/// bits set to zero.
-fn is_base64(text: &[u8]) -> bool {
-    let digits = text.strip_suffix(b"==").or_else(|| text.strip_suffix(b"=")).unwrap_or(text);
-    let unused = match text.len() - digits.len() {
-        0 => 0,
-        1 => 0b11,
-        _ => 0b1111,
-    };
-    text.len().is_multiple_of(4)
-        && digits.iter().all(|byte| sextet(*byte).is_some())
-        && digits.last().and_then(|byte| sextet(*byte)).unwrap_or(0) & unused == 0
-}
-
-const fn sextet(byte: u8) -> Option<u8> {
-    Some(match byte {
-        b'A'..=b'Z' => byte - b'A',
-        b'a'..=b'z' => byte - b'a' + 26,
-        b'0'..=b'9' => byte - b'0' + 52,
-        b'+' => 62,
-        b'/' => 63,
-        _ => return None,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use base64::{Engine as _, engine::general_purpose::STANDARD};
-    use proptest::prelude::*;
-
-    use super::*;
-
-    proptest! {
-        #[test]
-        fn base64_is_what_the_library_reads(text in "[A-Za-z0-9+/=]{0,9}") {
-            prop_assert_eq!(is_base64(text.as_bytes()), STANDARD.decode(&text).is_ok());
-        }
-    }
+    kind(raw) == JsonKind::String && unescape(raw).is_ok_and(|text| base64::decode(text.as_bytes()).is_some())
 }

@@ -13,7 +13,9 @@ use axum::{
 use bytes::Bytes;
 use http::{
     HeaderName, HeaderValue, StatusCode,
-    header::{AGE, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE},
+    header::{
+        AGE, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE, ETAG, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+    },
 };
 use ringhold_model::Version;
 use ringhold_router_core::cache::RateLimitStatus;
@@ -35,6 +37,7 @@ pub const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 pub const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 /// The header that reports whether a read was a hit, and the item's remaining TTL (RFC 9211).
 pub const CACHE_STATUS: HeaderName = HeaderName::from_static("cache-status");
+const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
 const JSON: &str = "application/json";
 /// The default `Cache-Control`. A browser would otherwise cache responses that have an `ETag`, and reuse them with an
 /// outdated TTL or for another namespace.
@@ -55,8 +58,9 @@ pub fn json_text(text: impl Into<Body>) -> Response {
 /// The successful response of an item endpoint, in a form that both the fast path and hyper can send.
 #[derive(Debug)]
 pub struct ItemResponse {
-    /// The JSON body, or `None` for 304 Not Modified.
+    /// The body, or `None` for 304 Not Modified.
     text: Option<Bytes>,
+    is_json: bool,
     tag: Option<EntityTag>,
     coverage: Option<Coverage>,
     cache: Option<CacheStatus>,
@@ -76,7 +80,12 @@ impl ItemResponse {
     pub(crate) fn json(bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         let mut text = Vec::with_capacity(bytes);
         write(&mut text);
-        Self { text: Some(text.into()), tag: None, coverage: None, cache: None }
+        Self { text: Some(text.into()), is_json: true, tag: None, coverage: None, cache: None }
+    }
+
+    /// Builds a 200 response whose body is a binary value.
+    pub(crate) fn bytes(value: Vec<u8>) -> Self {
+        Self { text: Some(value.into()), is_json: false, tag: None, coverage: None, cache: None }
     }
 
     /// Builds a 200 response like [`Self::json`], with an `ETag`.
@@ -86,12 +95,12 @@ impl ItemResponse {
 
     /// Builds the 200 response of a batch, with `X-Cache-Coverage`.
     pub(crate) fn covered(coverage: Coverage, text: Bytes) -> Self {
-        Self { text: Some(text), tag: None, coverage: Some(coverage), cache: None }
+        Self { text: Some(text), is_json: true, tag: None, coverage: Some(coverage), cache: None }
     }
 
     /// Builds a 304 response, for a client that already has this version of the item.
     pub(crate) const fn not_modified(tag: EntityTag) -> Self {
-        Self { text: None, tag: Some(tag), coverage: None, cache: None }
+        Self { text: None, is_json: true, tag: Some(tag), coverage: None, cache: None }
     }
 
     /// Adds the headers `Age` and `Cache-Status`.
@@ -105,7 +114,10 @@ impl ItemResponse {
     }
 
     fn put_headers(&self, head: &mut impl HeaderSink) {
-        if self.text.is_some() {
+        if !self.is_json {
+            head.put(CONTENT_TYPE, b"application/octet-stream");
+            put_confinement(head);
+        } else if self.text.is_some() {
             head.put(CONTENT_TYPE, JSON.as_bytes());
         }
         if let Some(tag) = self.tag {
@@ -118,6 +130,12 @@ impl ItemResponse {
             put_cache_status(status, head);
         }
     }
+}
+
+/// Keeps browsers from guessing the type of a stored value, and other sites from embedding it.
+pub(crate) fn put_confinement(head: &mut impl HeaderSink) {
+    head.put(X_CONTENT_TYPE_OPTIONS, b"nosniff");
+    head.put(CROSS_ORIGIN_RESOURCE_POLICY, b"same-origin");
 }
 
 pub(crate) fn put_cache_status(status: CacheStatus, head: &mut impl HeaderSink) {

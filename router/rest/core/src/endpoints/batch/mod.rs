@@ -101,6 +101,7 @@ pub(crate) async fn get_batch(
     let (keys, _memory) =
         operations::admit(CallKind::Read, || request::parse_get(&body, &api.options().limits)).await?;
     let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());
+    writer.results = writer.results.selecting(query.fields);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>, loader: Loader| {
         let Some(key) = writer.item(at) else { return };
         match outcome {

@@ -9,7 +9,10 @@ use crate::{
     coverage::Coverage,
     endpoints::{
         delete::response::deleted,
-        get::response::{Loader, hit, miss},
+        get::{
+            fields::Fields,
+            response::{Loader, hit, miss},
+        },
         set::response::{Stored, stored},
     },
     error::ApiError,
@@ -37,6 +40,8 @@ pub(crate) fn eviction_remark(Evicted { count, by, limit }: Evicted) -> String {
 pub(crate) struct Results {
     out: Vec<u8>,
     expected: usize,
+    /// With these, the result of a read is only an object with the item's selected members, a null, or an error.
+    fields: Option<Fields>,
     /// The numbers of results so far: all of them, those that were stored, found or deleted, and those that failed.
     total: usize,
     successful: usize,
@@ -46,7 +51,12 @@ pub(crate) struct Results {
 impl Results {
     /// Starts a response for `expected` results.
     pub(crate) fn new(expected: usize) -> Self {
-        Self { out: vec![b' '; HEAD_BYTES], expected, total: 0, successful: 0, failed: 0 }
+        Self { out: vec![b' '; HEAD_BYTES], expected, fields: None, total: 0, successful: 0, failed: 0 }
+    }
+
+    /// Cuts the results of reads down to `fields`, if there are any.
+    pub(crate) fn selecting(self, fields: Option<Fields>) -> Self {
+        Self { fields, ..self }
     }
 
     /// Appends the result of an item that was stored.
@@ -60,6 +70,10 @@ impl Results {
     /// Appends the result of an item that was found. `at` holds its backend and the time of the read, in Unix
     /// milliseconds.
     pub(crate) fn hit(&mut self, key: &str, item: &ItemRef<'_>, at: (Backend, u64), loader: Loader) {
+        if let Some(fields) = self.fields {
+            self.separate(fields.bytes_of(item));
+            return fields.write_object(&mut self.out, item, at.0);
+        }
         let bytes = ITEM_BYTES + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
         self.begin(Some(key), bytes, ",\"success\":true,\"result\":");
         self.successful += 1;
@@ -69,6 +83,10 @@ impl Results {
 
     /// Appends the result of a key that was not found.
     pub(crate) fn miss(&mut self, key: &str, loader: Loader) {
+        if self.fields.is_some() {
+            self.separate(RESULT_BYTES);
+            return raw(&mut self.out, "null");
+        }
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         miss(&mut self.out, key, loader);
         self.out.push(b'}');
@@ -85,7 +103,12 @@ impl Results {
     /// Appends the error of an item that failed or whose outcome is unknown. `key` is `None` if the item had no usable
     /// key.
     pub(crate) fn failed(&mut self, key: Option<&str>, error: &ApiError) {
-        self.begin(key, RESULT_BYTES, ",\"success\":false,\"error\":");
+        if self.fields.is_some() {
+            self.separate(RESULT_BYTES);
+            raw(&mut self.out, "{\"error\":");
+        } else {
+            self.begin(key, RESULT_BYTES, ",\"success\":false,\"error\":");
+        }
         self.failed += 1;
         error.write_item(&mut self.out);
         self.out.push(b'}');
@@ -121,6 +144,9 @@ impl Results {
 
     /// Finishes the response of `get-batch`.
     pub(crate) fn into_reads(self, coverage: &Coverage) -> Bytes {
+        if self.fields.is_some() {
+            return self.close(b"{\"items\":[", coverage);
+        }
         self.into_keys(("Found", "found"), coverage)
     }
 
@@ -142,24 +168,36 @@ impl Results {
     }
 
     fn begin(&mut self, key: Option<&str>, bytes: usize, then: &str) {
+        self.separate(bytes + 2 * key.map_or(0, str::len));
+        optional_string(&mut self.out, "{\"key\":", key);
+        raw(&mut self.out, then);
+    }
+
+    /// Prepares for the next result, of about `bytes` bytes.
+    #[inline]
+    fn separate(&mut self, bytes: usize) {
         if self.total == 0 {
             // Assume that the other results are about as long as the first.
-            let each = bytes + 2 * key.map_or(0, str::len);
-            self.out.reserve((each * self.expected).min(RESERVE_MAX));
+            self.out.reserve((bytes * self.expected).min(RESERVE_MAX));
+        } else {
+            self.out.push(b',');
         }
-        optional_string(&mut self.out, if self.total > 0 { ",{\"key\":" } else { "{\"key\":" }, key);
-        raw(&mut self.out, then);
         self.total += 1;
     }
 
-    fn finish(mut self, mut head: Vec<u8>, coverage: &Coverage) -> Bytes {
+    fn finish(self, mut head: Vec<u8>, coverage: &Coverage) -> Bytes {
         raw(&mut head, ",\"results\":[");
+        self.close(&head, coverage)
+    }
+
+    /// Puts `head` before the results, and the coverage after them.
+    fn close(mut self, head: &[u8], coverage: &Coverage) -> Bytes {
         self.out.push(b']');
         coverage.write_members(&mut self.out);
         self.out.push(b'}');
         // The summary always fits, because `HEAD_BYTES` covers its text and eight numbers of 20 digits.
         let start = HEAD_BYTES - head.len();
-        self.out[start..HEAD_BYTES].copy_from_slice(&head);
+        self.out[start..HEAD_BYTES].copy_from_slice(head);
         Bytes::from(self.out).slice(start..)
     }
 }

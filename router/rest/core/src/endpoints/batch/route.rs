@@ -11,7 +11,7 @@ use crate::{
     endpoints::{
         get::{
             response::Loader,
-            route::{CONSISTENCY, EARLY, LEASE, PEEK, STALE},
+            route::{CONSISTENCY, EARLY, FIELDS, LEASE, PEEK, STALE, field_names},
         },
         items::{BATCH, item_endpoint, switch},
         set::route::stored,
@@ -41,8 +41,9 @@ pub(in crate::endpoints) fn get_batch() -> Endpoint {
         .query("wait", schema::count("").maximum(Some(WAIT_MS_MAX)).default(Some(json!(0))), WAIT_BATCH)
         .query("early", schema::count("").maximum(Some(LEASE_S_MAX)).default(Some(json!(0))), EARLY)
         .query("stale", switch(), STALE)
+        .query("fields", field_names(), FIELDS)
         .required_raw_body("GetBatchRequest", json!(["user:123", "user:456", "user:789"]))
-        .responds_with(covered("The result for each key.", "GetBatchResponse", read_batch()), BATCH)
+        .responds_with(covered("The result for each key.", "GetBatchResults", read_batch()), BATCH)
 }
 
 pub(in crate::endpoints) fn set_batch() -> Endpoint {

@@ -4,8 +4,8 @@ use utoipa::openapi::schema::ObjectBuilder;
 
 use crate::{
     openapi::schema::{
-        AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, named, object, required, success,
-        text_or_null,
+        AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, named, named_or_null, object,
+        required, success, text_or_null,
     },
     parse::Limits,
 };
@@ -20,6 +20,8 @@ pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
     all.push(("SetBatchResponse", set_batch().into()));
     all.push(("WarmResponse", warm().into()));
     all.push(("GetBatchResponse", get_batch().into()));
+    all.push(("GetBatchFieldsResponse", get_batch_fields().into()));
+    all.push(("GetBatchResults", any_of("", [named("GetBatchResponse"), named("GetBatchFieldsResponse")])));
     all.push(("DeleteBatchResponse", delete_batch().into()));
 }
 
@@ -86,6 +88,13 @@ fn get_batch() -> ObjectBuilder {
             required("results", results("GetResponse")),
         ],
     )
+}
+
+fn get_batch_fields() -> ObjectBuilder {
+    let failed = object("", [required("error", named("ItemError"))]);
+    let entry = any_of("", [failed.into(), named_or_null("ItemFields")]);
+    let items = list("For each key of the request: its error, its item, or null for a miss.", entry);
+    covered_object("The response to a read with `fields`.", [required("items", items)])
 }
 
 fn delete_batch() -> ObjectBuilder {

@@ -1,6 +1,7 @@
 //! `GET /api/cache/get/{key}`: reads one item.
 
 pub(super) mod claim;
+pub mod fields;
 pub mod query;
 pub(crate) mod response;
 pub(super) mod route;
@@ -17,7 +18,7 @@ use ringhold_router_core::{
     usage,
 };
 
-use self::response::Loader;
+use self::{fields::Fields, response::Loader};
 use super::items::{ITEM_BYTES, ON_WORKER_BYTES_MAX, RESPONSE_BYTES, path_key, reads};
 use crate::{
     context::{item_request::ItemRequest, state::ApiState},
@@ -50,12 +51,19 @@ pub(crate) async fn get(
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
                 return unmet(when, at, (item.version, tag)).map(|response| response.with_status(status));
             }
+            if let Some(response) = query.takes_bytes.then(|| fields::as_bytes(&item)).flatten() {
+                return Ok(response.with_status(status));
+            }
+            if let Some(fields) = query.fields {
+                return Ok(fields.hit(&item, api.backend_now(query.backend)));
+            }
             let bytes = ITEM_BYTES + key.len() + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
             let at = (api.backend_now(query.backend), read_ms);
             let response = ItemResponse::tagged(tag, bytes, |out| response::hit(out, &key, &item, at, loader));
             Ok(response.with_status(status))
         }
         Outcome::Miss => match Condition::first_unmet(when, None) {
+            None if query.fields.is_some() => Ok(fields::miss()),
             None => {
                 let response = ItemResponse::json(RESPONSE_BYTES + key.len(), |out| response::miss(out, &key, loader));
                 Ok(response.with_status(CacheStatus::Miss))
@@ -78,7 +86,8 @@ pub(crate) async fn get(
             match api.to_api_error(api.cache.one(call, &op, respond).await, CallKind::Read)? {
                 Ok(response) => response,
                 Err(item) => {
-                    Ok(Box::pin(large_hit(key.to_string(), *item, api.backend_now(query.backend), sent_ms)).await)
+                    let backend = api.backend_now(query.backend);
+                    Ok(Box::pin(large_hit(key.to_string(), *item, query.fields, backend, sent_ms)).await)
                 }
             }
         }
@@ -111,10 +120,13 @@ pub(super) fn status_of(item: &ItemRef<'_>, sent_ms: u64) -> (CacheStatus, u64) 
 }
 
 /// Converts a large structure to JSON on a blocking thread.
-async fn large_hit(key: String, item: Item, backend: Backend, sent_ms: u64) -> ItemResponse {
+async fn large_hit(key: String, item: Item, fields: Option<Fields>, backend: Backend, sent_ms: u64) -> ItemResponse {
     let tag = EntityTag::of_item(item.version);
     let render = move || {
         let item = item.borrow();
+        if let Some(fields) = fields {
+            return fields.hit(&item, backend);
+        }
         let (status, read_ms) = status_of(&item, sent_ms);
         let write = |out: &mut Vec<u8>| response::hit(out, &key, &item, (backend, read_ms), Loader::Anybody);
         ItemResponse::tagged(tag, 2 * item.value.len(), write).with_status(status)

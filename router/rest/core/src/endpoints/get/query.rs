@@ -2,6 +2,7 @@
 
 use ringhold_model::{config::Backend, wire::Action};
 
+use super::fields::{self, Fields};
 use crate::{
     error::ApiError,
     parse::{
@@ -13,10 +14,11 @@ use crate::{
 };
 
 /// The parameter names that `get` accepts.
-pub(super) const READ: Names<'static> = READ_BATCH.with_key_in_path(true);
-/// The parameter names that `get-batch` accepts.
+pub(super) const READ: Names<'static> = Names::lenient(&PARAMETERS, &[]).of(Purpose::Read).with_key_in_path(true);
+/// The parameter names that `get-batch` accepts, which are all but the last.
 pub(crate) const READ_BATCH: Names<'static> =
-    Names::lenient(&["backend", "consistency", "peek", "lease", "wait", "early", "stale"], &[]).of(Purpose::Read);
+    Names::lenient(PARAMETERS.split_at(PARAMETERS.len() - 1).0, &[]).of(Purpose::Read);
+const PARAMETERS: [&str; 9] = ["backend", "consistency", "peek", "lease", "wait", "early", "stale", "fields", "bytes"];
 
 /// The parsed query parameters of `get` and `get-batch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,6 +37,10 @@ pub struct ReadQuery {
     pub early_s: u64,
     /// Whether an expired item may be returned during its `stale_ttl`.
     pub takes_stale: bool,
+    /// The members to which the response is cut down, or `None` for the whole response.
+    pub fields: Option<Fields>,
+    /// Whether a binary value is the whole response.
+    pub takes_bytes: bool,
 }
 
 impl ReadQuery {
@@ -85,5 +91,30 @@ pub(super) fn read_with(query: Option<&str>, names: &Names<'_>) -> Result<ReadQu
         }
         value
     });
-    params.done(ReadQuery { backend, consistency, is_peek, lease_s, wait_ms, early_s, takes_stale })
+    let (fields, takes_bytes) = (selected_fields(&mut params), params.one_of("bytes", FALSE_OR_TRUE) == Some(1));
+    if has_lease && (fields.is_some() || takes_bytes) {
+        let msg = "A read with `lease` needs the whole response, which has the token";
+        params.faults.push(QUERY.fault("value_error", &[if takes_bytes { "bytes" } else { "fields" }], msg));
+    }
+    params.done(ReadQuery {
+        backend,
+        consistency,
+        is_peek,
+        lease_s,
+        wait_ms,
+        early_s,
+        takes_stale,
+        fields,
+        takes_bytes,
+    })
+}
+
+fn selected_fields(params: &mut Params<'_>) -> Option<Fields> {
+    let list = params.take("fields")?;
+    let selected = Fields::parse(&list);
+    if selected.is_none() {
+        let msg = format!("Input should be some of these names, separated by commas: {}", fields::NAMES.join(", "));
+        params.faults.push(QUERY.fault("enum", &["fields"], msg).with_text(&list));
+    }
+    selected
 }

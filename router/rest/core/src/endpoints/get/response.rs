@@ -9,7 +9,8 @@ use ringhold_model::{
 };
 use ringhold_router_core::cache::wall_ms;
 
-use crate::respond::splice::{self, number, raw, string, timestamp, ttl, version};
+use super::fields::Fields;
+use crate::respond::splice::{self, raw, string, timestamp, version};
 
 /// The milliseconds by which a node's wall clock may lag behind the system's clock, because the node rounds it.
 const ROUNDING_MS: u64 = 3;
@@ -101,21 +102,6 @@ pub(crate) fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
 /// Writes an item as a JSON object, with its value and all its attributes.
 pub(crate) fn cache_item(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, backend: Backend) {
     splice::key(out, "{\"key\":", key);
-    raw(out, ",\"value\":");
-    out.extend_from_slice(&item.json());
-    raw(out, ",\"data_type\":\"");
-    raw(out, item.data_type.data_type().as_str());
-    ttl(out, "\",\"ttl\":", item.ttl_ms);
-    timestamp(out, ",\"created_at\":", item.created_at_ms);
-    timestamp(out, ",\"accessed_at\":", item.accessed_at_ms);
-    number(out, ",\"access_count\":", item.access_count);
-    number(out, ",\"size\":", item.size);
-    raw(out, ",\"metadata\":");
-    out.extend_from_slice(item.metadata.unwrap_or(b"null"));
-    version(out, ",\"version\":", item.version);
-    raw(out, ",\"strategy\":\"");
-    raw(out, item.strategy.as_str());
-    raw(out, "\",\"backend\":\"");
-    raw(out, backend.as_str());
-    raw(out, "\"}");
+    Fields::ALL.write_members(out, item, backend);
+    out.push(b'}');
 }

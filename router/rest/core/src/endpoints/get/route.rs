@@ -4,9 +4,14 @@ use http::Method;
 use ringhold_model::{Version, config::Backend};
 use ringhold_router_core::cache::{Permission, Reach, Scope};
 use serde_json::json;
-use utoipa::openapi::{content::ContentBuilder, example::ExampleBuilder, response::ResponseBuilder};
+use utoipa::openapi::{
+    content::ContentBuilder, example::ExampleBuilder, response::ResponseBuilder, schema::ObjectBuilder,
+};
 
-use super::response::{self, Loader};
+use super::{
+    fields,
+    response::{self, Loader},
+};
 use crate::{
     definition::{Endpoint, ItemEndpoint},
     endpoints::items::{GUARDED, item_endpoint, switch},
@@ -31,6 +36,16 @@ pub(in crate::endpoints) const EARLY: &str = "With `lease`, if the item has fewe
 pub(in crate::endpoints) const STALE: &str =
     "Also return an expired item while its `stale_ttl` lasts. It is marked as `stale`.";
 
+pub(in crate::endpoints) const FIELDS: &str = "Return only these members of an item, in a shorter response. A stale item has a `ttl` of 0. It cannot be combined with `lease`.";
+const BYTES: &str =
+    "Return a value of the type `binary` as the whole body, without base64. It cannot be combined with `lease`.";
+
+/// Returns the schema of the parameter `fields`.
+pub(in crate::endpoints) fn field_names() -> ObjectBuilder {
+    let name = fields::NAMES.join("|");
+    schema::text("").pattern(Some(format!("^({name})(,({name}))*$"))).examples(["value,ttl"])
+}
+
 pub(in crate::endpoints) fn get(limits: &Limits) -> Endpoint {
     item_endpoint!(GET "/api/cache/get/{*key}", Read, Get)
         .about("get", "cache", "Read an item", "The read counts as an access to the item, unless `peek` is set.")
@@ -42,6 +57,8 @@ pub(in crate::endpoints) fn get(limits: &Limits) -> Endpoint {
         .query("wait", schema::count("").maximum(Some(WAIT_MS_MAX)).default(Some(json!(0))), WAIT)
         .query("early", schema::count("").maximum(Some(LEASE_S_MAX)).default(Some(json!(0))), EARLY)
         .query("stale", switch(), STALE)
+        .query("fields", field_names(), FIELDS)
+        .query("bytes", switch(), BYTES)
         .responds_with(hit_or_miss(), GUARDED)
         .also_responds(
             "304",
@@ -55,9 +72,12 @@ fn hit_or_miss() -> ResponseBuilder {
     let lease = body(|out| response::miss(out, KEY, Loader::Caller(TOKEN)));
     let examples = [("hit", hit), ("miss", miss), ("lease", lease)]
         .map(|(name, value)| (name, ExampleBuilder::new().value(Some(value)).build()));
-    let content = ContentBuilder::new().schema(Some(named("GetResponse"))).examples_from_iter(examples).build();
+    let content = ContentBuilder::new()
+        .schema(Some(schema::any_of("", [named("GetResponse"), named("GetFieldsResponse")])))
+        .examples_from_iter(examples)
+        .build();
     let success = plain("A hit (`found: true`) or a miss (`found: false`).").content("application/json", content);
-    with_item_headers(success)
+    with_item_headers(success.content("application/octet-stream", ContentBuilder::new().build()))
 }
 
 fn with_item_headers(response: ResponseBuilder) -> ResponseBuilder {

@@ -18,10 +18,8 @@ use axum::{
 };
 use bytes::Bytes;
 use http::{
-    HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode,
-    header::{
-        CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, IF_NONE_MATCH, X_CONTENT_TYPE_OPTIONS,
-    },
+    HeaderMap, HeaderValue, Method, Request, StatusCode,
+    header::{CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY, CONTENT_TYPE, IF_NONE_MATCH},
     request::Parts,
 };
 use ringhold_commands::Value;
@@ -48,16 +46,13 @@ use crate::{
     respond::{self, CACHE_STATUS, CacheStatus, HeaderSink},
 };
 
-const CROSS_ORIGIN_RESOURCE_POLICY: HeaderName = HeaderName::from_static("cross-origin-resource-policy");
-
 /// Adds the headers that every response of the route needs, because it shares its origin with the console.
 ///
 /// A stored page gets an origin of its own and loads nothing, browsers believe the declared type, and other sites cannot
 /// embed a value.
 pub fn confine(headers: &mut HeaderMap) {
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("sandbox; default-src 'none'"));
-    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    headers.insert(CROSS_ORIGIN_RESOURCE_POLICY, HeaderValue::from_static("same-origin"));
+    respond::put_confinement(headers);
 }
 
 /// Returns whether a response is the 404 of a missed read, which is not a failure.
