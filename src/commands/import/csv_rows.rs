@@ -7,7 +7,7 @@
 use std::io::Read;
 
 use anyhow::{Result, anyhow, bail};
-use serde_json::json;
+use ringhold_model::json_text::write_string;
 
 use super::{
     doubts::{DIALECTS, Doubts},
@@ -135,6 +135,8 @@ struct Table<'a, 'b> {
     is_spaced: bool,
     /// The line of the last row, if that looks like a total.
     total_line: Option<u64>,
+    /// The JSON of the last row, whose buffer serves the next one.
+    value: Vec<u8>,
 }
 
 impl<'a, 'b> Table<'a, 'b> {
@@ -145,7 +147,7 @@ impl<'a, 'b> Table<'a, 'b> {
         let later = written[..header.names.len()].get(1..).unwrap_or_default();
         let is_spaced = dialect == Dialect::Csv && !later.is_empty() && later.iter().all(|name| name.starts_with(' '));
         let index_width = header.names.iter().take_while(|name| name.is_empty()).count();
-        Ok(Self { header, items, index_width, has_index: false, is_spaced, total_line: None })
+        Ok(Self { header, items, index_width, has_index: false, is_spaced, total_line: None, value: Vec::new() })
     }
 
     fn add(&mut self, Record { line, has_mark, cells, .. }: Record) -> Result<()> {
@@ -166,10 +168,20 @@ impl<'a, 'b> Table<'a, 'b> {
         }
         let texts = texts(&cells);
         self.total_line = is_total(&texts).then_some(line);
-        let mut fields = Vec::with_capacity(names.len());
+        let value = &mut self.value;
+        value.clear();
         for (at, cell) in cells.iter().enumerate() {
             match names.get(at).filter(|name| !name.is_empty()) {
-                Some(name) => fields.push(format!("{}:{}", json!(name), json!(cell))),
+                Some(_) if !self.items.is_writing() => {}
+                Some(name) => {
+                    value.push(if value.is_empty() { b'{' } else { b',' });
+                    write_string(value, name);
+                    value.push(b':');
+                    match cell {
+                        Some(text) => write_string(value, text),
+                        None => value.extend(b"null"),
+                    }
+                }
                 None if texts[at].trim().is_empty() => {}
                 None if at < self.index_width => self.has_index = true,
                 None => bail!(
@@ -180,7 +192,8 @@ impl<'a, 'b> Table<'a, 'b> {
             }
         }
         let key_cells: Vec<&str> = self.header.key_places.iter().map(|at| texts[*at]).collect();
-        self.items.add(line, &key_cells, &format!("{{{}}}", fields.join(",")))
+        value.push(b'}');
+        self.items.add(line, &key_cells, value)
     }
 
     fn note(&self, remark: Option<String>) -> String {
@@ -218,5 +231,7 @@ fn remove_spaces(line: u64, cells: &mut [Option<String>]) -> Result<()> {
 
 fn is_total(row: &[&str]) -> bool {
     let label = row.iter().map(|cell| cell.trim().trim_end_matches(':')).find(|cell| !cell.is_empty());
-    label.is_some_and(|label| ["total", "totals", "grand total", "sum"].contains(&label.to_lowercase().as_str()))
+    label.is_some_and(|label| {
+        ["total", "totals", "grand total", "sum"].iter().any(|word| label.eq_ignore_ascii_case(word))
+    })
 }

@@ -19,7 +19,8 @@ const KEYS_REMEMBERED: usize = 1_000_000;
 pub(super) struct Items<'a> {
     pub(super) template: &'a KeyTemplate,
     ttl: Option<u64>,
-    out: &'a mut dyn Write,
+    /// It is `None` if the rows are only checked.
+    out: Option<&'a mut dyn Write>,
     /// The number of lines written so far.
     lines: u64,
     pub(super) count: u64,
@@ -29,12 +30,17 @@ pub(super) struct Items<'a> {
 }
 
 impl<'a> Items<'a> {
-    pub(super) fn new(template: &'a KeyTemplate, ttl: Option<u64>, out: &'a mut dyn Write) -> Self {
+    pub(super) fn new(template: &'a KeyTemplate, ttl: Option<u64>, out: Option<&'a mut dyn Write>) -> Self {
         Self { template, ttl, out, lines: 0, count: 0, hasher: RandomState::new(), seen: HashMap::new() }
     }
 
+    /// Returns whether the values of the rows are needed.
+    pub(super) const fn is_writing(&self) -> bool {
+        self.out.is_some()
+    }
+
     /// Writes the row of `line`. `cells` has its text for each column of the template, and `value` is JSON without line breaks.
-    pub(super) fn add(&mut self, line: u64, cells: &[&str], value: &str) -> Result<()> {
+    pub(super) fn add(&mut self, line: u64, cells: &[&str], value: &[u8]) -> Result<()> {
         let cells: Vec<&str> = cells.iter().map(|cell| cell.trim()).collect();
         if let Some((column, _)) = self.template.columns().iter().zip(&cells).find(|(_, cell)| cell.is_empty()) {
             bail!("line {line} has nothing in {column:?}, which its key needs");
@@ -49,11 +55,17 @@ impl<'a> Items<'a> {
         if self.seen.len() < KEYS_REMEMBERED {
             self.seen.insert(hash, line);
         }
-        for _ in self.lines + 1..line {
-            self.out.write_all(b"\n")?;
+        if let Some(out) = &mut self.out {
+            for _ in self.lines + 1..line {
+                out.write_all(b"\n")?;
+            }
+            write!(out, "{{\"key\":{},\"value\":", json!(key))?;
+            out.write_all(value)?;
+            match self.ttl {
+                Some(seconds) => writeln!(out, ",\"ttl\":{seconds}}}")?,
+                None => out.write_all(b"}\n")?,
+            }
         }
-        let ttl = self.ttl.map(|seconds| format!(",\"ttl\":{seconds}")).unwrap_or_default();
-        writeln!(self.out, "{{\"key\":{},\"value\":{value}{ttl}}}", json!(key))?;
         (self.lines, self.count) = (line.max(self.lines + 1), self.count + 1);
         Ok(())
     }

@@ -1,6 +1,9 @@
 //! Reads rows that are JSON objects, either concatenated or in an array. Each row is stored as it is written.
 
-use std::{fmt, io::Read};
+use std::{
+    fmt,
+    io::{BufReader, Read},
+};
 
 use anyhow::{Result, anyhow, bail};
 use serde::de::{Deserializer as _, Error as _, SeqAccess, Visitor};
@@ -14,7 +17,8 @@ use crate::fields::Fields;
 
 pub(super) fn convert(text: impl Read, is_list: bool, position: &Position, items: &mut Items<'_>) -> Result<()> {
     let mut rows = Rows { position, items, failure: None };
-    let mut parser = Deserializer::from_reader(text);
+    // The parser reads single bytes. The buffer gets one line at a time, so `position` stays in the line of the parser.
+    let mut parser = Deserializer::from_reader(BufReader::new(text));
     let parsed = match is_list {
         true => parser.deserialize_seq(&mut rows).and_then(|()| parser.end()),
         false => {
@@ -65,7 +69,7 @@ impl Rows<'_, '_> {
         }
         // A line break in JSON can only be whitespace, so it is safe to replace.
         let value = row.get().replace(['\r', '\n'], " ");
-        self.items.add(line, &cells.iter().map(String::as_str).collect::<Vec<_>>(), &value)
+        self.items.add(line, &cells.iter().map(String::as_str).collect::<Vec<_>>(), value.as_bytes())
     }
 }
 

@@ -21,6 +21,9 @@ enum State {
 /// Fails if a quoted cell is not closed, or has text after its closing quote. `text` must start at the beginning of a
 /// row, on line `first_line`.
 pub(super) fn check(text: &[u8], separator: u8, first_line: u64) -> Result<()> {
+    if !text.contains(&b'"') {
+        return Ok(());
+    }
     let line = |at: usize| first_line + line_breaks(&text[..at]);
     let (mut state, mut opened_at) = (State::CellStart, 0);
     for (at, &byte) in text.iter().enumerate() {

@@ -35,6 +35,8 @@ pub(super) struct Records<'a, R> {
     parser: Parser<R>,
     separator: u8,
     position: &'a Position,
+    /// The cells of the last row of CSV, whose buffers serve the next one.
+    parsed: ByteRecord,
 }
 
 enum Parser<R> {
@@ -49,14 +51,14 @@ impl<'a, R: Read> Records<'a, R> {
             Dialect::Csv => Parser::Csv(csv_parser(Recorder { text, recorded: Vec::new() }, separator).into()),
             _ => Parser::Dump(Dump::new(dialect, separator), BufReader::new(text)),
         };
-        Self { parser, separator, position }
+        Self { parser, separator, position, parsed: ByteRecord::new() }
     }
 
     /// Returns the next row that is not an empty line.
     pub(super) fn next(&mut self) -> Result<Option<Record>> {
-        let mut parsed = ByteRecord::new();
+        let parsed = &mut self.parsed;
         let mut text = match &mut self.parser {
-            Parser::Csv(parser) => match parser.read_byte_record(&mut parsed)? {
+            Parser::Csv(parser) => match parser.read_byte_record(parsed)? {
                 true => without_outer_line_breaks(&std::mem::take(&mut parser.get_mut().recorded)).to_vec(),
                 false => return Ok(None),
             },
@@ -76,7 +78,7 @@ impl<'a, R: Read> Records<'a, R> {
             Parser::Csv(_) => {
                 if has_mark {
                     // The mark has hidden a quote at the start of the first cell from the parser.
-                    csv_parser(&text[..], self.separator).read_byte_record(&mut parsed)?;
+                    csv_parser(&text[..], self.separator).read_byte_record(parsed)?;
                 }
                 quotes::check(&text, self.separator, line)
                     .map(|()| parsed.iter().map(|cell| Some(cell.to_vec())).collect())

@@ -20,6 +20,9 @@ use crate::{
     failure::Failure,
 };
 
+/// The capacity of a pipe on Linux.
+const PIPE_BYTES: usize = 64 << 10;
+
 /// A conversion thread that runs concurrently with the upload. Its result is an optional note for the user.
 pub(super) struct Conversion(JoinHandle<Result<Option<String>>>);
 
@@ -35,14 +38,14 @@ impl Conversion {
         arguments: &ImportArgs,
     ) -> Result<(Self, Source), Failure> {
         if source.size.is_some() {
-            let checked = convert(Source::open(file)?.into_reader(Vec::new()), template, arguments, &mut io::sink());
+            let checked = convert(Source::open(file)?.into_reader(Vec::new()), template, arguments, None);
             checked.with_context(|| format!("nothing was imported from {}", file.display()))?;
         }
         let (items, pipe) = io::pipe().context("a pipe cannot be created")?;
         let (template, arguments) = (template.clone(), arguments.clone());
         let work = move || {
-            let mut out = BufWriter::new(pipe);
-            let note = convert(source.into_reader(first), &template, &arguments, &mut out)?;
+            let mut out = BufWriter::with_capacity(PIPE_BYTES, pipe);
+            let note = convert(source.into_reader(first), &template, &arguments, Some(&mut out))?;
             out.flush()?;
             Ok(note)
         };
@@ -60,10 +63,11 @@ fn convert(
     file: impl Read,
     template: &KeyTemplate,
     arguments: &ImportArgs,
-    out: &mut dyn Write,
+    out: Option<&mut dyn Write>,
 ) -> Result<Option<String>> {
     let position = Position::default();
-    let (mut text, mut items) = (Text::new(file, &position), Items::new(template, arguments.ttl, out));
+    let (mut text, mut items) =
+        (Text::new(file, &position), Items::new(template, arguments.ttl, out.map(|out| out as _)));
     let start = text.peek()?;
     let signs: Vec<u8> = start.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).take(2).collect();
     let note = match signs[..] {

@@ -35,8 +35,8 @@ impl Position {
 
 /// Counts the line breaks in a text, each of which may be LF, CRLF or CR.
 pub(super) fn line_breaks(text: &[u8]) -> u64 {
-    let is_break = |(at, byte): &(usize, &u8)| **byte == b'\n' || (**byte == b'\r' && text.get(at + 1) != Some(&b'\n'));
-    text.iter().enumerate().filter(is_break).count() as u64
+    let is_break = |at: &usize| !text[*at..].starts_with(b"\r\n");
+    memchr::memchr2_iter(b'\n', b'\r', text).filter(is_break).count() as u64
 }
 
 /// A decoding reader that returns at most one line per read, so that a buffering parser never reads past its current
@@ -84,7 +84,7 @@ impl<R: Read> Read for Text<'_, R> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let bytes = self.peek()?;
         let bytes = &bytes[..bytes.len().min(out.len())];
-        let count = bytes.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map_or(bytes.len(), |end| end + 1);
+        let count = memchr::memchr2(b'\n', b'\r', bytes).map_or(bytes.len(), |end| end + 1);
         out[..count].copy_from_slice(&bytes[..count]);
         let (Some(&first), Some(&last)) = (out[..count].first(), out[..count].last()) else { return Ok(0) };
         let Position { line, row_bytes, row_line } = self.position;

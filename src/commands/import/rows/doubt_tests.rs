@@ -12,7 +12,7 @@ fn read(dialect: Option<&str>, file: &str) -> Result<(Vec<Value>, String), Strin
         ["ringhold", "import", "-", "--key", "{id}"].into_iter().chain(options).map(Into::into).collect();
     let Some(Command::Import(arguments)) = parse(&words).map_err(|error| error.to_string())?.command else { panic!() };
     let mut out = Vec::new();
-    let note = convert(file.as_bytes(), arguments.key.as_ref().unwrap(), &arguments, &mut out);
+    let note = convert(file.as_bytes(), arguments.key.as_ref().unwrap(), &arguments, Some(&mut out));
     let items = serde_json::Deserializer::from_slice(&out).into_iter::<Value>();
     let note = note.map_err(|error| error.to_string())?.unwrap_or_default();
     Ok((items.map(|item| item.unwrap()["value"].take()).collect(), note))

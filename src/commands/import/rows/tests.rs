@@ -10,7 +10,8 @@ fn converted(options: &[&str], file: impl AsRef<[u8]>) -> Result<Vec<(usize, Val
     let words: Vec<_> = ["ringhold", "import", "-"].iter().chain(options).map(Into::into).collect();
     let Some(Command::Import(arguments)) = parse(&words).map_err(|error| error.to_string())?.command else { panic!() };
     let mut out = Vec::new();
-    convert(file.as_ref(), arguments.key.as_ref().unwrap(), &arguments, &mut out).map_err(|error| error.to_string())?;
+    convert(file.as_ref(), arguments.key.as_ref().unwrap(), &arguments, Some(&mut out))
+        .map_err(|error| error.to_string())?;
     let lines = str::from_utf8(&out).unwrap().lines().zip(1..).filter(|(text, _)| !text.is_empty());
     Ok(lines.map(|(text, line)| (line, serde_json::from_str(text).unwrap())).collect())
 }
@@ -202,7 +203,7 @@ fn any_table(input: &[u8]) {
         arguments
     });
     let mut out = Vec::new();
-    if convert(input, ARGUMENTS.key.as_ref().unwrap(), &ARGUMENTS, &mut out).is_ok() {
+    if convert(input, ARGUMENTS.key.as_ref().unwrap(), &ARGUMENTS, Some(&mut out)).is_ok() {
         for line in str::from_utf8(&out).unwrap().lines().filter(|line| !line.is_empty()) {
             serde_json::from_str::<serde::de::IgnoredAny>(line).unwrap();
         }
