@@ -185,6 +185,7 @@ export const clientOptions = some(
     retries: setting,
     localCache: (value, name, context) =>
       value === true ? {} : value === false ? undefined : localCache(value, name, context),
+    combine: is("'none', 'reads' or 'all'", (value) => ['none', 'reads', 'all'].includes(value as string)),
     onError: callable,
     fetch: callable,
   },

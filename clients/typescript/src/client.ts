@@ -1,6 +1,7 @@
 /** The public client. */
 
 import { checkArguments, clientOptions } from './arguments.js';
+import type { Combine } from './combiner.js';
 import { type ApiKey, Credential } from './credential.js';
 import type { Key } from './encoding.js';
 import { codeOf, Load, type LoadOptions } from './load.js';
@@ -24,7 +25,9 @@ export interface ClientOptions {
   localCache?: LocalCacheOptions;
   /** Gets warnings, the errors that no caller sees, such as a failed background refresh, and the first of an outage. The default is `console.warn`. */
   onError?: (error: unknown) => void;
-  /** Replaces the global `fetch`. */
+  /** Which concurrent calls share a request. The default is `reads`, or `none` with `fetch`, which might treat callers differently. */
+  combine?: Combine;
+  /** Sends the requests. The default is `node:http` in Node.js, and the global `fetch` elsewhere. */
   fetch?: typeof fetch;
 }
 
@@ -74,11 +77,12 @@ export class Client extends Loading {
       credential: new Credential(typeof apiKey === 'function' ? apiKey.bind(given) : apiKey, namespace, timeout),
       timeout,
       retries,
-      fetch: options.fetch ?? ((...args) => fetch(...args)),
+      fetch: options.fetch,
       onError: onError.bind(given),
       warn,
     });
-    super(transport, localCache && new LocalStore(localCache, transport));
+    const combine = options.combine ?? (options.fetch ? 'none' : 'reads');
+    super(transport, localCache && new LocalStore(localCache, transport), combine);
   }
 
   /**

@@ -5,13 +5,16 @@ import { within } from './time.js';
 
 export type ApiKey = string | (() => string | Promise<string>);
 
+/** The headers of a credential at one moment. */
+export type Identity = Record<string, string>;
+
 export const NO_TOKEN = 'no_token';
 
 /** fetch would repeat an invalid value in its error, and so put the API key into logs. */
 const isHeader = (value: string) => !/[^ -~]/.test(value);
 
 export class Credential {
-  readonly #headers: Record<string, string> = {};
+  readonly #headers: Identity = {};
   readonly #function?: Exclude<ApiKey, string>;
 
   constructor(
@@ -26,8 +29,13 @@ export class Credential {
       throw new TypeError('The API key and the namespace must be printable ASCII');
   }
 
+  /** The headers, if they never change. */
+  get fixed(): Identity | undefined {
+    return this.#function ? undefined : this.#headers;
+  }
+
   /** Throws an `UnavailableError` if there is no token. That is an outage of its provider, so loaders stand in and streams keep trying. */
-  async headers(): Promise<Record<string, string>> {
+  async headers(): Promise<Identity> {
     if (!this.#function) return this.#headers;
     let result: unknown;
     try {

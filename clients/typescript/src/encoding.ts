@@ -1,6 +1,7 @@
 /** Converts keys, values and members to and from their forms in the REST API. */
 
 import { checkJson } from './json.js';
+import { node } from './node.js';
 
 /** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
 export type Key = string | Uint8Array;
@@ -71,7 +72,6 @@ export interface EncodedValue {
 }
 
 export interface EncodedItem extends EncodedValue {
-  key: string;
   version: string;
   ttl: number | null;
   backend: Backend;
@@ -87,8 +87,8 @@ export interface EncodedItem extends EncodedValue {
 }
 
 export type GetResponse = { token?: string | null } & (
-  | { found: false }
-  | { found: true; stale?: boolean; cache_item: EncodedItem }
+  | { found: false; cache_item?: undefined }
+  | { found: true; cache_item: EncodedItem }
 );
 
 const ESCAPE = '\x10';
@@ -106,7 +106,11 @@ function textIfValid(data: Key): Key {
   }
 }
 
-const toBytes = (binary: string) => Uint8Array.from(binary, (letter) => letter.charCodeAt(0));
+function toBytes(binary: string): Uint8Array {
+  const bytes = new Uint8Array(binary.length);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = binary.charCodeAt(at);
+  return bytes;
+}
 
 function toBinary(bytes: Uint8Array): string {
   let binary = '';
@@ -115,12 +119,18 @@ function toBinary(bytes: Uint8Array): string {
   return binary;
 }
 
+// In Node.js, `atob` and `btoa` are many times slower than a Buffer, which may share its memory with other data.
+const fromBase64 = (text: string) => (node ? new Uint8Array(node.Buffer.from(text, 'base64')) : toBytes(atob(text)));
+const toBase64 = (bytes: Uint8Array) =>
+  node ? node.Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64') : btoa(toBinary(bytes));
+
 function escapeBytes(data: Key): string {
   const percent = (letter: string) => `%${letter.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
   return ESCAPE + toBinary(typeof data === 'string' ? encoder.encode(data) : data).replace(/[^ -$&-~]/g, percent);
 }
 
 export function encodeKey(key: Key): string {
+  if (typeof key === 'string' && /^[ -\-/-~][ -~]*$/.test(key)) return key;
   const text = textIfValid(key);
   if (text === '.' || text === '..') throw new TypeError(`fetch cannot send the key "${text}" in a URL`);
   return typeof text === 'string' && text !== '' && !/\p{Cc}/u.test(text) ? text : escapeBytes(key);
@@ -141,19 +151,19 @@ export function decodeText(text: string): Key {
 export const keyPath = (endpoint: string, encodedKey: string) => `${endpoint}/${encodeURIComponent(encodedKey)}`;
 
 export function encodeValue(value: unknown): EncodedValue {
-  if (value instanceof Uint8Array) return { value: btoa(toBinary(value)), data_type: 'binary' };
+  if (value instanceof Uint8Array) return { value: toBase64(value), data_type: 'binary' };
   checkJson(value);
   return { value };
 }
 
 export function decodeValue<T>({ value, data_type }: EncodedValue): T {
-  return (data_type === 'binary' ? toBytes(atob(value as string)) : value) as T;
+  return (data_type === 'binary' ? fromBase64(value as string) : value) as T;
 }
 
-export function decodeItem<T>(response: GetResponse): Item<T> | undefined {
-  if (!response.found) return undefined;
-  const { version, ttl, metadata, backend, strategy } = response.cache_item;
-  const item = { value: decodeValue<T>(response.cache_item), version, ttl, tags: metadata?.tags ?? [] };
+export function decodeItem<T>(encoded: EncodedItem | undefined): Item<T> | undefined {
+  if (!encoded) return undefined;
+  const { version, ttl, metadata, backend, strategy } = encoded;
+  const item = { value: decodeValue<T>(encoded), version, ttl, tags: metadata?.tags ?? [] };
   return withHidden(item, { metadata: metadata ?? {}, backend, strategy });
 }
 

@@ -1,10 +1,14 @@
-/** One attempt at one request, through `fetch`. Nothing here retries, or knows the API. */
+/** One attempt at one request. Nothing here retries, or knows the API. */
+
+import { type BodyReader, type HeaderList, type Library, type Outgoing, throughFetch } from './libraries.js';
+import { node, throughNode } from './node.js';
 
 /** How often a request that is still waiting asks `isFutile`, in milliseconds. */
 const POLL_MS = 100;
 
 /** The media type of a response with lines of progress, a line with the status, and a line with the body. */
 export const PROGRESS = 'application/vnd.ringhold.progress+ndjson';
+export const BYTES = 'application/octet-stream';
 
 /** Node.js' codes for a certificate that is not accepted, and for a handshake that the peer does not take part in. */
 const HANDSHAKE_CODES = [
@@ -13,18 +17,13 @@ const HANDSHAKE_CODES = [
   /^ERR_SSL_.*(HANDSHAKE_FAILURE|UNRECOGNIZED_NAME|UNKNOWN_CA)$/,
 ];
 
-export interface HttpRequest {
-  method: string;
-  url: string;
+export interface HttpRequest extends Outgoing {
   /** The seconds for the whole attempt, or for a stream until its headers have arrived. Progress renews them. */
   timeout: number;
-  /** JSON text, unless `headers` names another type. */
-  body?: string | Uint8Array;
-  headers?: Record<string, string>;
   signal?: AbortSignal;
   /** The body of a successful response is left for `Reply.stream`. */
   isStream?: boolean;
-  /** The body of a successful response is returned as `Reply.bytes`, whatever its type. */
+  /** The body of a successful response is returned as `Reply.bytes` whatever its type, and not only if that is `BYTES`. */
   isRaw?: boolean;
   /** Is asked while the response is late, and ends the attempt by returning true. */
   isFutile?: () => boolean;
@@ -32,10 +31,10 @@ export interface HttpRequest {
 
 export interface Reply {
   status: number;
-  headers: Headers;
+  headers: HeaderList;
   text: string;
   bytes?: Uint8Array;
-  stream?: ReadableStreamDefaultReader<Uint8Array>;
+  stream?: BodyReader;
   /** An earlier attempt at the same request may have been applied. */
   isRepeat?: boolean;
 }
@@ -52,55 +51,64 @@ export class NoResponse extends Error {
     readonly failure: Failure,
     cause: unknown,
   ) {
-    super(`${Object(cause).cause ?? cause}`, { cause });
+    super(`${Object(cause).errors?.[0] ?? Object(cause).cause ?? cause}`, { cause });
   }
 }
 
 export class Http {
-  constructor(private readonly fetch: typeof globalThis.fetch) {}
+  #library: Library | undefined;
+  #loading: Promise<Library> | undefined;
+
+  /** Without `fetch`, it uses the fastest library of the runtime. */
+  constructor(
+    private readonly urls: readonly string[],
+    ownFetch: typeof fetch | undefined,
+  ) {
+    if (ownFetch || !node) this.#library = throughFetch(ownFetch ?? ((...args) => fetch(...args)));
+  }
 
   /** Sends a request once. Throws `NoResponse`, or the reason of the request's signal. */
-  async send({ method, url, timeout, body, headers, signal, isStream, isRaw, isFutile }: HttpRequest): Promise<Reply> {
+  async send(request: HttpRequest): Promise<Reply> {
+    const { timeout, signal, isStream, isRaw, isFutile } = request;
+    if (!this.#library) {
+      this.#loading ??= throughNode(this.urls);
+      this.#library = await this.#loading;
+    }
     if (signal?.aborted) throw signal.reason;
     // Invalid headers must fail here, where that is not mistaken for a network error.
-    const allHeaders = new Headers({
-      ...(body && { 'Content-Type': 'application/json' }),
-      ...headers,
-    });
-    const { fetch } = this;
-    const controller = new AbortController();
-    const abort = () => controller.abort(new Error('The request has timed out'));
+    const exchange = this.#library(request);
+    let timedOut: Error | undefined;
+    const abort = () => {
+      timedOut = new Error('The request has timed out');
+      exchange.abort(timedOut);
+    };
     let timer = setTimeout(abort, timeout * 1000);
     const poll = isFutile && setInterval(() => isFutile() && abort(), POLL_MS);
     signal?.addEventListener('abort', abort);
     try {
-      // A redirect would take the API key elsewhere.
-      const response = await fetch(url, {
-        method,
-        body: body as BodyInit | undefined,
-        headers: allHeaders,
-        signal: controller.signal,
-        redirect: 'manual',
-      });
+      const response = await exchange.response;
       clearInterval(poll);
-      if (isRaw && response.ok) {
-        const bytes = new Uint8Array(await response.arrayBuffer());
-        return { status: response.status, headers: response.headers, text: '', bytes };
+      const { status, headers } = response;
+      const [isOk, type] = [status >= 200 && status < 300, headers.get('Content-Type')];
+      const stream = (type === PROGRESS && !isRaw) || (isStream && isOk) ? response.reader() : undefined;
+      if (!stream) {
+        const isBytes = isOk && (isRaw || type === BYTES);
+        const reply = isBytes
+          ? { status, headers, text: '', bytes: await response.bytes() }
+          : { status, headers, text: await response.text() };
+        // A body that ends with its connection looks complete after an abort.
+        if (timedOut) throw timedOut;
+        return reply;
       }
-      if (response.body && response.headers.get('Content-Type') === PROGRESS) {
-        return await afterProgress(response.body, response.headers, () => {
-          clearTimeout(timer);
-          timer = setTimeout(abort, timeout * 1000);
-        });
-      }
-      const stream = isStream && response.ok ? response.body?.getReader() : undefined;
-      return { status: response.status, headers: response.headers, stream, text: stream ? '' : await response.text() };
+      if (type !== PROGRESS) return { status, headers, stream, text: '' };
+      return await afterProgress(stream, headers, () => {
+        clearTimeout(timer);
+        timer = setTimeout(abort, timeout * 1000);
+      });
     } catch (cause) {
       if (signal?.aborted) throw signal.reason;
-      throw new NoResponse(
-        controller.signal.aborted ? 'timed out' : wasNeverSent(cause) ? 'unreachable' : 'broken',
-        cause,
-      );
+      const isUnsent = exchange.isUnsent || (!timedOut && wasNeverSent(cause));
+      throw new NoResponse(isUnsent ? 'unreachable' : timedOut ? 'timed out' : 'broken', timedOut ?? cause);
     } finally {
       clearTimeout(timer);
       clearInterval(poll);
@@ -110,12 +118,8 @@ export class Http {
 }
 
 /** Waits for as long as the router reports progress, and returns the response that follows. */
-async function afterProgress(
-  body: ReadableStream<Uint8Array>,
-  headers: Headers,
-  onProgress: () => void,
-): Promise<Reply> {
-  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+async function afterProgress(reader: BodyReader, headers: HeaderList, onProgress: () => void): Promise<Reply> {
+  const decoder = new TextDecoder();
   let lines = [''];
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     onProgress();

@@ -1,6 +1,7 @@
 /** A client for Ringhold, the distributed cache. */
 
 export { type CachedFunction, type CachedOptions, Client, type ClientOptions } from './client.js';
+export type { Combine } from './combiner.js';
 export type { ApiKey } from './credential.js';
 export type { Backend, BackendOptions, Item, ItemOptions, Key, RawItem, StorageOptions, Strategy } from './encoding.js';
 export { BatchError, ConflictError, type ErrorBody, RingholdError, UnavailableError } from './errors.js';

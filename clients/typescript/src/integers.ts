@@ -30,6 +30,26 @@ export function parseExactly<T>(text: string): T {
 export const stringifyExactly = (value: unknown) =>
   replaceLarge(JSON.stringify(value), (digits) => Number(digits).toExponential());
 
+/** Returns text from which `parseExactly` gets the same result again, also for the numbers that `JSON.stringify` cannot write. */
+export function stringifyParsed(parsed: unknown): string {
+  // No stored string starts with this.
+  let marker = '';
+  const text = JSON.stringify(parsed, (_, value) => {
+    const literal = literalOf(value);
+    if (!literal) return value;
+    marker ||= `number ${Math.floor(Math.random() * 2 ** 52)} `;
+    return marker + literal;
+  });
+  return marker ? text.replace(new RegExp(`"${marker}(.+?)"`, 'g'), '$1') : text;
+}
+
+function literalOf(value: unknown): string | undefined {
+  if (typeof value === 'bigint') return `${value}`;
+  if (Object.is(value, -0)) return '-0';
+  if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return undefined;
+  return Number.isFinite(value) ? value.toExponential() : `${Math.sign(value)}e999`;
+}
+
 /** Returns the sum of an increment. Beyond 64 bits, it can only be that of floating-point numbers. */
 export function exactSum(sum: number | bigint): number {
   if (typeof sum === 'number' || BigInt.asIntN(64, sum) !== sum) return Number(sum);

@@ -1,11 +1,14 @@
 /** The calls for items, batches, transactions, invalidation, keys and events. */
 
+import { type Combine, Combiner } from './combiner.js';
 import {
   type Backend,
   type BackendOptions,
   decodeItem,
   decodeText,
+  decodeValue,
   distinctTags,
+  type EncodedValue,
   encodeItem,
   encodeKey,
   encodeOptions,
@@ -16,13 +19,13 @@ import {
   keyPath,
   type StorageOptions,
 } from './encoding.js';
-import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
+import { apiError, BatchError, mayRetry, RingholdError } from './errors.js';
 import { type CacheEvent, type EventOptions, follow } from './events.js';
 import { PROGRESS } from './http.js';
 import { exactSum, parseExactly, stringifyExactly } from './integers.js';
 import type { LocalStore } from './local.js';
-import { chunks, inParts, isImpossible, TAGS_MAX } from './parts.js';
-import { now } from './time.js';
+import { type BatchResponse, chunks, type Entry, entriesOf, inParts, isImpossible, TAGS_MAX } from './parts.js';
+import { ITEM_FIELDS, Reader, VALUE_FIELDS } from './reads.js';
 import { decodeReply, type RequestOptions, type Transport } from './transport.js';
 
 export const PAGE_SIZE = 1000;
@@ -63,45 +66,48 @@ export type OperationResult<O> = O extends Operation
   : never;
 
 type Result = GetResponse & { version: string; value: number | bigint };
-type Results = { results: { result: Result; error?: ErrorBody }[]; evicted_count?: number };
+type Results = { results: { result: Result }[] };
 /** The results of a batch by their places, with the keys that have failed. */
-type Batch = { results: Result[]; errors: BatchError['errors'] };
+type Batch<R> = { results: R[]; errors: BatchError['errors'] };
 type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
 
-/** Makes the reads of one call count as one hit or one miss. */
-export interface Lookup extends BackendOptions {
-  /** Whether a read has got a response. The cluster leaves all later reads out of its statistics. */
-  peek?: true;
-}
+const NONE: readonly number[] = [];
+const SET_BATCH = { path: 'set-batch', isRead: false };
 
 // The overloads without options let a method be the callback of `map`, whose second argument is a number.
 export class Items {
+  protected readonly reader: Reader;
+  readonly #combiner: Combiner;
+
   constructor(
     protected readonly transport: Transport,
     protected readonly local: LocalStore | undefined,
-  ) {}
+    combine: Combine,
+  ) {
+    this.#combiner = new Combiner(transport, combine);
+    this.reader = new Reader(transport, this.#combiner, local);
+  }
 
   /** Returns the value of a key, or undefined if it is missing. */
   get<T = unknown>(key: Key, options?: BackendOptions): Promise<T | undefined>;
   get<T = unknown>(key: Key): Promise<T | undefined>;
   async get<T = unknown>(key: Key, { backend }: BackendOptions = {}): Promise<T | undefined> {
-    return decodeItem<T>(await this.read(encodeKey(key), {}, { backend }))?.value;
+    const item = await this.reader.read(encodeKey(key), { fields: VALUE_FIELDS, backend });
+    return item && decodeValue<T>(item);
   }
 
   /** Returns a value with its version, TTL, tags and metadata. It never comes from the in-process cache. */
   getItem<T = unknown>(key: Key, options?: BackendOptions): Promise<Item<T> | undefined>;
   getItem<T = unknown>(key: Key): Promise<Item<T> | undefined>;
   async getItem<T = unknown>(key: Key, { backend }: BackendOptions = {}): Promise<Item<T> | undefined> {
-    return decodeItem(
-      await this.transport.callExactly('GET', keyPath('get', encodeKey(key)), undefined, { params: { backend } }),
-    );
+    return decodeItem(await this.reader.readRemote(encodeKey(key), { fields: ITEM_FIELDS, backend }));
   }
 
   /** Stores a Uint8Array or a JSON value, and returns its version. */
   async set(key: Key, value: unknown, options: ItemOptions & Conditions = {}): Promise<string> {
     const body = { ...encodeItem(encodeKey(key), value, options), ...encodeConditions(options) };
-    return (await this.writing([body.key], this.transport.callExactly<Result>('POST', 'set', body), body.backend))
-      .version;
+    const isPlain = !options.ifAbsent && options.ifVersion === undefined;
+    return (await this.writing([body.key], this.#store(stringifyExactly(body), isPlain), body.backend)).version;
   }
 
   /** Deletes a key, and returns whether it existed. */
@@ -130,8 +136,9 @@ export class Items {
   getMany<T = unknown>(keys: readonly Key[], options?: BackendOptions): Promise<(T | undefined)[]>;
   getMany<T = unknown>(keys: readonly Key[]): Promise<(T | undefined)[]>;
   async getMany<T = unknown>(keys: readonly Key[], { backend }: BackendOptions = {}): Promise<(T | undefined)[]> {
-    const { results, errors } = await this.sendBatch('get-batch', keys, Array.from(keys, encodeKey), { backend });
-    const values = keys.map((_, at) => results[at] && decodeItem<T>(results[at])?.value);
+    const [names, params] = [Array.from(keys, encodeKey), { fields: VALUE_FIELDS, backend }];
+    const { results, errors } = await this.sendBatch<EncodedValue | null>('get-batch', keys, names, params);
+    const values = keys.map((_, at) => (results[at] ? decodeValue<T>(results[at] as EncodedValue) : undefined));
     if (errors.length > 0) throw new BatchError(errors, values);
     return values;
   }
@@ -169,7 +176,7 @@ export class Items {
     const results = (await this.writing(written, request)).results.map(({ result }, at) => {
       const { op } = body[at];
       if (op === 'incr') return exactSum(result.value);
-      return op === 'get' ? decodeItem(result) : { set: result.version, delete: result.found }[op];
+      return op === 'get' ? decodeItem(result.cache_item) : { set: result.version, delete: result.found }[op];
     });
     return results as { [I in keyof O]: OperationResult<O[I]> };
   }
@@ -221,28 +228,10 @@ export class Items {
     return follow(this.transport, options);
   }
 
-  /** Returns the response of `get`, from the in-process cache if it is there. */
-  protected async read(name: string, options: RequestOptions = {}, lookup: Lookup = {}): Promise<GetResponse> {
-    const { local } = this;
-    const content = local?.get(name, lookup.backend);
-    if (typeof content === 'string') return parseExactly(content);
-    let kept: string | undefined;
-    const ticket = local?.beginRead(name, lookup.backend);
-    let expiresAt = now();
-    try {
-      const params = { ...options.params, ...lookup };
-      const reply = await this.transport.send('GET', keyPath('get', name), { ...options, params });
-      lookup.peek = true;
-      const response = decodeReply<GetResponse>(reply, parseExactly);
-      if (response.found && !response.stale) {
-        kept = reply.text;
-        // The TTL was rounded up.
-        expiresAt += (response.cache_item.ttl ?? Infinity) - 1;
-      }
-      return response;
-    } finally {
-      if (ticket) local?.endRead(ticket, kept, expiresAt);
-    }
+  async #store(body: string, mayShare: boolean): Promise<Result> {
+    const share = mayShare ? await this.#combiner.join<Result>(SET_BATCH, body) : {};
+    if ('result' in share) return share.result as Result;
+    return decodeReply(await this.transport.send('POST', 'set', { body, prelude: share }));
   }
 
   protected post<T>(endpoint: string, key: Key, body: object): Promise<T> {
@@ -256,8 +245,10 @@ export class Items {
 
   /** Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too. */
   protected writing<T>(names: readonly string[], write: Promise<T>, backend?: Backend): Promise<T> {
+    const { local } = this;
+    if (!local) return write;
     return write.finally(() => {
-      for (const name of names) this.local?.invalidate(name, backend);
+      for (const name of names) local.invalidate(name, backend);
     });
   }
 
@@ -273,29 +264,29 @@ export class Items {
   }
 
   /** Returns the result or the error of each key. Keys that fail alone are retried under the same rules as requests. */
-  protected async sendBatch(
+  protected async sendBatch<R = Result>(
     path: string,
     keys: readonly Key[],
     entries: readonly unknown[],
     params?: RequestOptions['params'],
-    onResponse?: (response: Results) => void,
-  ): Promise<Batch> {
+    onResponse?: (response: BatchResponse) => void,
+  ): Promise<Batch<R>> {
     const texts = entries.map(stringifyExactly);
     const repeatable = path === 'get-batch' || path === 'warm-check';
-    const results: Result[] = [];
+    const results: R[] = [];
     const errors = new Map<number, RingholdError>();
-    const send = async (part: number[]): Promise<Results['results']> => {
+    const send = async (part: number[]): Promise<Entry[]> => {
       // A warm-up's entries are objects with one member each, which are merged.
       const body =
         path === 'warm' ? `{${part.map((at) => texts[at].slice(1, -1))}}` : `[${part.map((at) => texts[at])}]`;
-      const response = decodeReply<Results>(
+      const response = decodeReply<BatchResponse>(
         await this.transport.send('POST', path, { body, params, repeatable }),
         parseExactly,
       );
       onResponse?.(response);
-      const { results } = response;
+      const results = entriesOf(response);
       // A response has a size limit too. The values that have not fit are read again.
-      const leftOut = [...part.keys()].filter((at) => repeatable && results[at].error?.code === 'too_large');
+      const leftOut = repeatable ? results.flatMap(({ error }, at) => (error?.code === 'too_large' ? at : NONE)) : NONE;
       if (leftOut.length > 0 && leftOut.length < part.length) {
         for (const [at, entry] of (await send(leftOut.map((at) => part[at]))).entries()) results[leftOut[at]] = entry;
       }
@@ -320,7 +311,7 @@ export class Items {
         for (const [place, { result, error }] of responses.entries()) {
           errors.delete(chunk[place]);
           if (error) errors.set(chunk[place], apiError(error));
-          else results[chunk[place]] = result;
+          else results[chunk[place]] = result as R;
         }
       }
       pending = pending.filter((at) => mayRetry(errors.get(at), repeatable));
@@ -331,7 +322,7 @@ export class Items {
   }
 }
 
-function complete({ results, errors }: Batch): Result[] {
+function complete({ results, errors }: Batch<Result>): Result[] {
   if (errors.length > 0) throw new BatchError(errors);
   return results;
 }

@@ -16,6 +16,7 @@ import {
 } from './encoding.js';
 import { parseExactly, stringifyExactly } from './integers.js';
 import { checkJson, NotJson } from './json.js';
+import { importBuiltIn } from './node.js';
 import { inKey, type Obstacle, warnUncached } from './obstacles.js';
 import { type Plan, planOf, repair } from './plans.js';
 import { generationOf, keyBeside, markOf, marks, owns } from './variants.js';
@@ -71,9 +72,7 @@ let contextImport: Promise<void> | undefined;
 let runningLoads = 0;
 
 async function importContext(): Promise<void> {
-  // Bundlers for browsers must not try to resolve the module.
-  const name = ['node', 'async_hooks'].join(':');
-  enclosing = new (await import(/* webpackIgnore: true */ /* @vite-ignore */ name)).AsyncLocalStorage();
+  enclosing = new (await importBuiltIn<{ AsyncLocalStorage: new () => Context }>('async_hooks')).AsyncLocalStorage();
 }
 
 export class Load {

@@ -12,9 +12,9 @@
 import { decodeText, type EncodedItem, type GetResponse, type Key, keyPath } from './encoding.js';
 import { ConflictError, RingholdError, UnavailableError } from './errors.js';
 import { parseExactly } from './integers.js';
-import type { Lookup } from './items.js';
 import { ForeignItem, Load, type Loaded, type LoadOptions } from './load.js';
 import { inRefusal } from './obstacles.js';
+import { ITEM_FIELDS, type Lookup } from './reads.js';
 import { now, within } from './time.js';
 import { Transfer } from './transfer.js';
 import { decodeReply, type Transport } from './transport.js';
@@ -105,7 +105,8 @@ export class Loading extends Transfer {
     for (let attempt = 0; attempt < LOOKUPS_MAX && !load.obstacle && !load.isNested(); attempt++) {
       try {
         // Each item gets a counted read, because only that protects it from eviction.
-        return await this.#findOrLoad(load, { backend: load.backend });
+        const stale = load.staleTtl > 0 || undefined;
+        return await this.#findOrLoad(load, { fields: ITEM_FIELDS, backend: load.backend, stale, failFast: true });
       } catch (error) {
         if (error instanceof ForeignItem) load = error.load;
         else if (error instanceof SecondKeyRefused && load.first) load = await this.#displace(load.first, error.cause);
@@ -129,24 +130,29 @@ export class Loading extends Transfer {
   }
 
   async #findOrLoad<T>(load: Load, lookup: Lookup): Promise<T> {
-    const { name, slot, staleTtl, lease } = load;
-    // Only the callers of one variant can share a load.
-    const place = `${load.mark}\n${slot}`;
+    const { name, slot, lease } = load;
     // A little longer than a lease, so that this caller can take over from a process that has died.
     const deadline = now() + lease + 1;
-    while (now() < deadline) {
-      const response = await this.read(name, { params: { stale: staleTtl > 0 }, failFast: true }, lookup).catch(
-        (error) => this.#tolerate(error, load),
-      );
-      if (response?.found) {
-        const value = load.result<T>(response.cache_item);
-        if (response.stale) this.#startRefresh(load);
+    do {
+      let item: EncodedItem | undefined;
+      let hasResponse = true;
+      try {
+        item = await this.reader.read(name, lookup);
+      } catch (error) {
+        this.#tolerate(error, load);
+        hasResponse = false;
+      }
+      if (item) {
+        const value = load.result<T>(item);
+        if (item.ttl === 0) this.#startRefresh(load);
         return value;
       }
+      // Only the callers of one variant can share a load.
+      const place = `${load.mark}\n${slot}`;
       const running = this.#flights.get(place);
       const mayWait = !this.#unencodable.has(slot) && !load.mayBeNested();
       if (!running || !mayWait) {
-        let flight = this.#lead(load, response ? deadline : 0, mayWait);
+        let flight = this.#lead(load, hasResponse ? deadline : 0, mayWait);
         if (mayWait) {
           flight = flight.finally(() => this.#flights.delete(place));
           this.#flights.set(place, flight);
@@ -159,7 +165,7 @@ export class Loading extends Transfer {
       // A result that has no encoded form cannot be copied, so every caller loads its own.
       if (landing.text === undefined) break;
       if (landing.isShared) return load.result(parseExactly(landing.text));
-    }
+    } while (now() < deadline);
     return (await load.run<T>()).result;
   }
 
@@ -210,7 +216,7 @@ export class Loading extends Transfer {
   async #peek({ name, backend, staleTtl }: Load): Promise<EncodedItem | undefined> {
     const options = { params: { backend, stale: staleTtl > 0, peek: true }, failFast: true };
     const response = await this.transport.call<GetResponse>('GET', keyPath('get', name), undefined, options);
-    return response.found ? response.cache_item : undefined;
+    return response.cache_item;
   }
 
   /** Retries in the background, so that the caller does not wait for a cache that is down. */

@@ -18,14 +18,14 @@ export interface LocalCacheOptions {
   prefix?: string;
 }
 
-/** The text of a response of `get`, or the result of `getRaw`. A key has only the form that was read last. */
+/** The JSON text of an item, or the result of `getRaw`. A key has only the form that was read last. */
 type Content = string | RawItem;
 
 type Ticket = { slot: string };
 
 const sizeOf = (content: Content) => (typeof content === 'string' ? 2 * content.length : content.content.length);
 
-/** An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value. */
+/** An LRU cache of encoded items. Each hit is decoded anew, so callers never share a mutable value. */
 export class LocalStore {
   readonly #settings: Required<LocalCacheOptions>;
   readonly #entries = new Map<string, { content: Content; expiresAt: number }>();

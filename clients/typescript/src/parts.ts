@@ -1,12 +1,33 @@
-/** Splits a call that exceeds a limit of the routers into several requests. */
+/** Splits a call that exceeds a limit of the routers into several requests, and a batch's response into its results. */
 
-import { RingholdError } from './errors.js';
+import { type ErrorBody, RingholdError } from './errors.js';
 
 export const TAGS_MAX = 128;
 const TAG_BYTES_MAX = 128;
 // These are within the routers' default limits. A character takes up to three bytes.
-const BATCH_ITEMS = 1000;
+export const BATCH_ITEMS = 1000;
 const BATCH_CHARACTERS = 2 << 20;
+
+/** The outcome for one key of a batch. */
+export interface Entry<T = unknown> {
+  result?: T;
+  error?: ErrorBody;
+}
+
+/** A read with `fields` gets `items`, unless the router is of release 0.6.0. */
+export interface BatchResponse {
+  items?: ({ error?: ErrorBody } | null)[];
+  results: Entry[];
+  found_count?: number;
+  evicted_count?: number;
+}
+
+/** The result of a read is its item, or null. */
+export function entriesOf({ items, results, found_count }: BatchResponse): Entry[] {
+  if (items) return items.map((item) => (item?.error ? item : { result: item }));
+  if (found_count === undefined) return results;
+  return results.map((entry) => (entry.error ? entry : { result: Object(entry.result).cache_item ?? null }));
+}
 
 /** Sends `size` items at a time, or all, and joins the results. Whenever the router refuses a part as too large, it sends less. */
 export async function inParts<T, R>(
@@ -28,7 +49,7 @@ export async function inParts<T, R>(
       limit = Math.min(Math.floor(part.length / 2), BATCH_ITEMS);
     }
   }
-  return results.flat();
+  return results.length === 1 ? results[0] : results.flat();
 }
 
 /** Whether no item can have this tag. */

@@ -11,11 +11,9 @@ import {
   type Strategy,
 } from './encoding.js';
 import { apiError } from './errors.js';
-import { isMiss, type Reply } from './http.js';
+import { BYTES, isMiss, type Reply } from './http.js';
 import { type Conditions, Items } from './items.js';
 import { now } from './time.js';
-
-const BYTES = 'application/octet-stream';
 
 export interface RawOptions extends Conditions, BackendOptions {
   /** `application/octet-stream` by default. */

@@ -41,7 +41,7 @@ export class Routers {
     private readonly credential: Credential,
     private readonly timeout: number,
   ) {
-    this.#all = urls.map((url) => new Router(url.replace(/\/+$/, '')));
+    this.#all = urls.map((url) => new Router(url));
     this.#turn = Math.floor(Math.random() * urls.length);
   }
 
@@ -108,7 +108,7 @@ export class Routers {
     const get = (path: string, timeout: number) =>
       this.credential
         .headers()
-        .then((headers) => this.http.send({ method: 'GET', url: router.url + path, headers, timeout, signal }))
+        .then((headers) => this.http.send({ method: 'GET', base: router.url, target: path, headers, timeout, signal }))
         .catch(() => undefined);
     const readiness = await get('/readyz?verbose', Math.min(this.timeout, READINESS_TIMEOUT));
     if (readiness && hasNoCluster(readiness)) {

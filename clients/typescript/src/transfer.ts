@@ -10,7 +10,6 @@ import {
   encodeItem,
   encodeKey,
   encodeValue,
-  type GetResponse,
   type Item,
   type Key,
   keyPath,
@@ -130,7 +129,7 @@ export class Transfer extends Management {
       return [];
     });
     for (const [at, entry] of entries.entries()) {
-      entry.tags = results[at] && decodeItem(results[at])?.tags;
+      entry.tags = decodeItem(results[at] ?? undefined)?.tags;
       // An unreadable item can still be replaced.
       if (entry.error?.code === 'unreadable_value') entry.error = undefined;
     }
@@ -143,9 +142,15 @@ export class Transfer extends Management {
     encode: (entry: Entry) => unknown,
     params?: RequestOptions['params'],
     onResponse?: (response: { evicted_count?: number }) => void,
-  ): Promise<GetResponse[]> {
+  ): Promise<(EncodedItem | null)[]> {
     const keys = entries.map(({ key }) => key);
-    const { results, errors } = await this.sendBatch(path, keys, entries.map(encode), params, onResponse);
+    const { results, errors } = await this.sendBatch<EncodedItem | null>(
+      path,
+      keys,
+      entries.map(encode),
+      params,
+      onResponse,
+    );
     const byKey = new Map(errors.map(({ key, error }) => [key, error]));
     for (const entry of entries) entry.error = byKey.get(entry.key);
     return results;
@@ -171,7 +176,7 @@ export class Transfer extends Management {
   async *export<T = unknown>(selection: KeySelection = {}): AsyncGenerator<ExportedItem<T>, void, undefined> {
     const params = { format: 'ndjson', ...selection };
     const reply = await this.transport.send('GET', 'export', { params, isStream: true });
-    for await (const [fields, text] of lines<EncodedItem & Record<string, unknown>>(
+    for await (const [fields, text] of lines<EncodedItem & { key: string } & Record<string, unknown>>(
       reply,
       this.transport.options.timeout,
     )) {

@@ -1,6 +1,6 @@
 /** Sends requests to the routers, with failover and retries. */
 
-import { type Credential, NO_TOKEN } from './credential.js';
+import { type Credential, type Identity, NO_TOKEN } from './credential.js';
 import { apiError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
 import { Http, type HttpRequest, isMiss, NoResponse, type Reply } from './http.js';
 import { parseExactly, stringifyExactly } from './integers.js';
@@ -11,17 +11,33 @@ import type { Warn } from './warnings.js';
 
 const FIRST_PAUSE = 0.1;
 const API = '/api/cache/';
+const NO_PRELUDE: Prelude = {};
 
 export interface TransportOptions {
   credential: Credential;
   timeout: number;
   retries: number;
-  fetch: typeof fetch;
+  fetch?: typeof fetch;
   onError: (error: unknown) => void;
   warn: Warn;
 }
 
-export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | 'signal' | 'isStream' | 'isRaw'> {
+/** What a call has done before its own request, while it tried to share one. */
+export interface Prelude {
+  /** The credential for the first attempt. */
+  identity?: Promise<Identity>;
+  /** The shared request has failed, which counts as the call's attempt at that router. */
+  failed?: { router: Router; error: RingholdError };
+  /** The cluster has counted the read already. */
+  isCounted?: boolean;
+}
+
+export interface RequestOptions extends Partial<Pick<HttpRequest, 'headers' | 'signal' | 'isStream' | 'isRaw'>> {
+  /** JSON text, unless `headers` names another type. */
+  body?: string | Uint8Array;
+  prelude?: Prelude;
+  /** Returns the status that describes the router's health, for a response whose own status does not. */
+  judge?: (reply: Reply) => number;
   /** An array repeats its parameter. */
   params?: Record<string, string | number | boolean | string[] | undefined>;
   /** The request does no harm if it is applied twice. That holds for every GET. */
@@ -31,6 +47,8 @@ export interface RequestOptions extends Pick<HttpRequest, 'body' | 'headers' | '
   /** The seconds for which the router may hold the request on purpose, which are added to the timeout. */
   wait?: number;
 }
+
+type Attempt = HttpRequest & Pick<RequestOptions, 'judge'>;
 
 export class Transport {
   readonly routers: Routers;
@@ -46,8 +64,9 @@ export class Transport {
     urls: readonly string[],
     readonly options: TransportOptions,
   ) {
-    this.#http = new Http(options.fetch);
-    this.routers = new Routers(urls, this.#http, options.credential, options.timeout);
+    const bases = urls.map((url) => url.replace(/\/+$/, ''));
+    this.#http = new Http(bases, options.fetch);
+    this.routers = new Routers(bases, this.#http, options.credential, options.timeout);
     this.report = reporter(this.routers, options.onError);
     this.warn = options.warn;
     this.namespace = options.credential.namespace;
@@ -67,23 +86,21 @@ export class Transport {
 
   /** Tries each router in turn, and after a pause all of them again, for as long as that is safe. */
   async send(method: string, path: string, options: RequestOptions): Promise<Reply> {
-    const { params, repeatable: isHarmless, failFast = false, wait = 0, ...rest } = options;
-    const repeatable = isHarmless || method === 'GET';
-    const target = API + path + query(params);
-    const timeout = this.options.timeout + wait;
+    const { failFast = false, prelude } = options;
+    const repeatable = options.repeatable || method === 'GET';
     const probe = failFast && method === 'GET' ? `${API}${path}?peek=true` : undefined;
-    let error: RingholdError | undefined;
+    let { identity, failed } = prelude ?? NO_PRELUDE;
+    let error = failed?.error;
+    if (error && !mayRetry(error, repeatable)) throw error;
     let isRepeat = false;
-    for (let attempt = 0; ; attempt++) {
-      let retryAfter = 0;
+    for (let attempt = 0; ; attempt++, failed = undefined) {
+      let retryAfter = failed?.error.retryAfter ?? 0;
       for (const router of await this.routers.order(failFast, probe)) {
-        const isFutile = failFast && !wait ? () => this.routers.isFutile(router) : undefined;
+        if (router === failed?.router || failed?.error.status === 429) continue;
         try {
-          const reply = await this.#sendWithCredential(
-            router,
-            { ...rest, method, url: router.url + target, timeout, isFutile },
-            repeatable,
-          );
+          const first = identity;
+          identity = undefined;
+          const reply = await this.#sendWithCredential(router, method, path, options, first);
           reply.isRepeat ||= isRepeat;
           return reply;
         } catch (failure) {
@@ -118,22 +135,49 @@ export class Transport {
     });
   }
 
+  /** Makes one attempt at one router. */
+  sendOnce(router: Router, method: string, path: string, options: RequestOptions, identity: Identity): Promise<Reply> {
+    const { body, signal, isStream, isRaw, failFast, wait = 0, repeatable, judge } = options;
+    const request: Attempt = {
+      method,
+      base: router.url,
+      target: API + path + query(options.params),
+      headers:
+        body || options.headers
+          ? { ...(body && { 'Content-Type': 'application/json' }), ...identity, ...options.headers }
+          : identity,
+      body,
+      timeout: this.options.timeout + wait,
+      signal,
+      isStream,
+      isRaw,
+      isFutile: failFast && !wait ? () => this.routers.isFutile(router) : undefined,
+      judge,
+    };
+    return this.#sendTo(router, request, repeatable || method === 'GET');
+  }
+
   /** A token may expire on the way, so a refused request is sent once more if there is a newer one. */
-  async #sendWithCredential(router: Router, request: HttpRequest, mayRepeat: boolean): Promise<Reply> {
-    const send = (headers: Record<string, string>) =>
-      this.#sendTo(router, { ...request, headers: { ...headers, ...request.headers } }, mayRepeat);
-    const used = await this.options.credential.headers();
+  async #sendWithCredential(
+    router: Router,
+    method: string,
+    path: string,
+    options: RequestOptions,
+    identity?: Promise<Identity>,
+  ): Promise<Reply> {
+    const { credential } = this.options;
+    const used = credential.fixed ?? (await (identity ?? credential.headers()));
     try {
-      return await send(used);
+      return await this.sendOnce(router, method, path, options, used);
     } catch (error) {
       if (!(error instanceof RingholdError) || error.status !== 401) throw error;
-      const current = await this.options.credential.headers();
+      const current = await credential.headers();
       if (current['X-API-Key'] === used['X-API-Key']) throw error;
-      return send(current);
+      return this.sendOnce(router, method, path, options, current);
     }
   }
 
-  async #sendTo(router: Router, request: HttpRequest, mayRepeat: boolean): Promise<Reply> {
+  async #sendTo(router: Router, request: Attempt, mayRepeat: boolean): Promise<Reply> {
     const startedAt = now();
     let reply: Reply;
     try {
@@ -144,12 +188,12 @@ export class Transport {
       if (mayRepeat && problem.failure === 'broken') return this.#repeat(router, request);
       throw unreachable(router, problem);
     }
-    this.routers.recordResponse(router, reply.status, startedAt);
+    this.routers.recordResponse(router, request.judge?.(reply) ?? reply.status, startedAt);
     if ((reply.status >= 200 && reply.status < 300) || isMiss(reply)) return reply;
     throw apiError(errorBody(reply, router), reply.status, secondsToWait(reply.headers.get('Retry-After') ?? ''));
   }
 
-  async #repeat(router: Router, request: HttpRequest): Promise<Reply> {
+  async #repeat(router: Router, request: Attempt): Promise<Reply> {
     try {
       return { ...(await this.#sendTo(router, request, false)), isRepeat: true };
     } catch (error) {
@@ -169,9 +213,17 @@ export function decodeReply<T>({ text, status }: Reply, parse: (text: string) =>
   }
 }
 
-function query(params: RequestOptions['params'] = {}): string {
-  const pairs = Object.entries(params).flatMap(([name, value]) => [value ?? []].flat().map((one) => [name, `${one}`]));
-  return pairs.length ? `?${new URLSearchParams(pairs)}` : '';
+export function query(params: RequestOptions['params']): string {
+  let text = '';
+  for (const name in params) {
+    const value = params[name];
+    if (value === undefined || value === null) continue;
+    for (const one of Array.isArray(value) ? value : [value]) {
+      // Unlike `encodeURIComponent`, `URLSearchParams` takes half of a surrogate pair.
+      text += `${text ? '&' : '?'}${/^[\w,]*$/.test(`${one}`) ? `${name}=${one}` : new URLSearchParams({ [name]: `${one}` })}`;
+    }
+  }
+  return text;
 }
 
 function unreachable(router: Router, { failure, message, cause }: NoResponse): RingholdError {

@@ -37,7 +37,7 @@ const CONDITION =
 const ITEM_VERSION = /^\d+-\d+$/;
 /** The options of writes and of the client, and notes for people. None of them selects anything. */
 const NEVER_A_FILTER =
-  /^(ttl|stalettl|lease|serializer|urls?|apikey|namespace|timeout|retries|localcache|onerror|fetch|logger|label|title|description|comment|note|reason|(request|trace)id)$/;
+  /^(ttl|stalettl|lease|serializer|urls?|apikey|namespace|timeout|retries|localcache|combine|onerror|fetch|logger|label|title|description|comment|note|reason|(request|trace)id)$/;
 
 export const forSettings: Rule = ({ name, given, known }) => {
   const word = normalize(name);

@@ -11,7 +11,7 @@ function observed(fixture: Fixture, localCache: LocalCacheOptions = {}, urls = U
   const [held, resumed] = [gate(), gate()];
   const hook = async ({ url }: Response) => {
     if (url.includes('/get/')) reads++;
-    if (!url.endsWith('/get/slow')) return;
+    if (!url.includes('/get/slow')) return;
     held.open();
     await resumed.opened;
   };
@@ -126,7 +126,7 @@ clusterTest('a response that an invalidation has overtaken is not kept', async (
 });
 
 clusterTest('the local cache is bounded', async (fixture) => {
-  const values = { '[a]': 1, '[b]': 1, '[c]': 1, '[large]': 'x'.repeat(5000), '[half]': 'x'.repeat(3400), other: 1 };
+  const values = { '[a]': 1, '[b]': 1, '[c]': 1, '[large]': 'x'.repeat(5000), '[half]': 'x'.repeat(3750), other: 1 };
   await fixture.cache.setMany(Object.entries(values));
   const { client, isLocal, warm } = observed(fixture, { maxItems: 2, maxBytes: 8000, prefix: '[' });
   for (const key of ['[a]', '[b]', '[a]', '[c]']) await warm(key);

@@ -1,4 +1,4 @@
-/** The parts of Node.js that the tests use. The package itself uses none, so it needs no `@types/node`. */
+/** The parts of Node.js that the tests use. The package declares its own, so it needs no `@types/node`. */
 
 declare const process: { env: Record<string, string> };
 
@@ -12,6 +12,15 @@ declare module 'node:assert/strict' {
   export function deepEqual(actual: unknown, expected: unknown): void;
   export function rejects(promise: Promise<unknown>, expected: object): Promise<void>;
   export function throws(call: () => unknown, expected: object): void;
+}
+
+declare function setImmediate(work: () => void): void;
+
+declare module 'node:async_hooks' {
+  export class AsyncLocalStorage<T> {
+    getStore(): T;
+    run<R>(store: T, work: () => R): R;
+  }
 }
 
 declare module 'node:child_process' {
@@ -42,6 +51,14 @@ declare module 'node:https' {
     address(): { port: number };
     close(): void;
   };
+}
+
+declare module 'node:net' {
+  export interface Socket {
+    on(event: 'error', listener: () => void): Socket;
+    write(text: string): void;
+  }
+  export function createServer(serve: (socket: Socket) => void): ReturnType<typeof import('node:https').createServer>;
 }
 
 declare module 'node:os' {

@@ -1,6 +1,7 @@
 /** Bytes that are stored and read as they are. */
 
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
+import { createServer } from 'node:net';
 import { PROGRESS } from '../src/http.js';
 import { clusterTest, URL, until } from './harness.js';
 
@@ -91,4 +92,14 @@ clusterTest('the in-process cache keeps raw values until they change', async (fi
   deepEqual((await cache.getRaw('k'))?.content, bytes('own'));
   await fixture.cache.setRaw('brief', bytes('1'), { ttl: 1 });
   for (let round = 0; round < 3; round++) ok(!(await isLocal('brief', '1')));
+});
+
+clusterTest('a body that stalls before its connection ends is not returned in part', async (fixture) => {
+  const server = createServer((socket) =>
+    socket.on('error', () => {}).write('HTTP/1.0 200 OK\r\nETag: "1-1"\r\n\r\nhalf'),
+  );
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  fixture.cleanups.push(async () => server.close());
+  const cache = fixture.connect({ urls: `http://127.0.0.1:${server.address().port}`, timeout: 0.5, retries: 0 });
+  await rejects(cache.getRaw('k'), { code: 'unreachable' });
 });
