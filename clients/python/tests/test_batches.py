@@ -69,7 +69,7 @@ def test_a_proxy_from_the_environment_is_named(connect: Connect, relay: Relay, d
 
 def test_values_that_exceed_the_size_limit_of_a_response_are_read_again(connect: Connect, cache: Client, relay: Relay) -> None:
     cache.set_many({"a": 1, "b": 2})
-    left_out = {"success": False, "error": {"code": "too_large"}}
-    first = response(200, json.dumps({"results": [left_out, {"success": True, "result": {"found": False}}, left_out]}).encode())
+    left_out = {"error": {"code": "too_large"}}
+    first = response(200, json.dumps({"items": [left_out, None, left_out]}).encode())
     relay.respond = lambda _: first if relay.count("get-batch") == 1 else None
     assert connect(relay.url, retries=0).get_many(["a", "missing", "b"]) == {"a": 1, "b": 2}

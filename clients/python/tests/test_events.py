@@ -124,7 +124,7 @@ def test_a_response_that_an_invalidation_has_overtaken_is_not_kept(connect: Conn
 
 
 def test_the_local_cache_is_bounded(connect: Connect, cache: Client) -> None:
-    cache.set_many({"[a]": 1, "[b]": 1, "[c]": 1, "[large]": "x" * 5000, "[half]": "x" * 3400, "other": 1})
+    cache.set_many({"[a]": 1, "[b]": 1, "[c]": 1, "[large]": "x" * 5000, "[half]": "x" * 3750, "other": 1})
     local = Observed(connect, max_items=2, max_bytes=4000, prefix="[")
     for key in ("[a]", "[b]", "[a]", "[c]"):
         local.warm(key)

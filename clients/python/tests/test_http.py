@@ -25,6 +25,10 @@ from ringhold_client import AsyncClient, Client, LocalCache, RingholdError, Unav
 Options = dict[str, Any]
 
 
+def paths(relay: Relay) -> list[str]:
+    return [request.partition("?")[0] for request in relay.requests]
+
+
 def test_a_read_is_repeated_after_a_closed_connection(connect: Connect, relay: Relay, library: Options) -> None:
     cache = connect(relay.url, retries=0, **library)
     cache.set("k", 1)
@@ -115,7 +119,7 @@ def test_a_web_page_is_neither_a_value_nor_a_stream(connect: Connect, relay: Rel
 def test_a_url_may_have_a_path_or_a_user_name(connect: Connect, relay: Relay) -> None:
     relay.respond = lambda _: response(200, b'{"found": false}')
     assert connect(f"{relay.url}/my cache/").get("k") is connect(relay.url.replace("//", "//ann:secret@")).get("k") is None
-    assert relay.requests == ["GET /my%20cache/api/cache/get/k", "GET /api/cache/get/k"]
+    assert paths(relay) == ["GET /my%20cache/api/cache/get/k", "GET /api/cache/get/k"]
 
 
 def test_a_proxy_from_the_environment_is_used(connect: Connect, relay: Relay, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -124,7 +128,7 @@ def test_a_proxy_from_the_environment_is_used(connect: Connect, relay: Relay, mo
     for exempt in ("example.com", "example.com, 127.0.0.1"):
         monkeypatch.setenv("no_proxy", exempt)
         assert connect().get("k") is None
-    assert relay.requests == [f"GET {URL}/api/cache/get/k"]
+    assert paths(relay) == [f"GET {URL}/api/cache/get/k"]
 
 
 @pytest.mark.parametrize("ipv6_range", ["", ",fd00::/8"])
@@ -138,7 +142,7 @@ def test_no_proxy_takes_address_ranges(
     by_name = URL.replace("127.0.0.1", "localhost")
     both = connect([URL, by_name], **library)
     assert both.get("k") is both.get("k") is None
-    assert relay.requests == [f"GET {by_name}/api/cache/get/k"]
+    assert paths(relay) == [f"GET {by_name}/api/cache/get/k"]
 
 
 def test_certificates_are_verified(connect: Connect, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -170,7 +174,7 @@ def test_cancelled_calls_leave_no_connections_or_tasks(namespace: str, relay: Re
     slots = 5 if library else 100
 
     async def main() -> None:
-        async with AsyncClient(relay.url, api_key=API_KEY, namespace=namespace, timeout=PATIENCE, **library) as cache:
+        async with AsyncClient(relay.url, api_key=API_KEY, namespace=namespace, timeout=PATIENCE, combine="none", **library) as cache:
             # Calls are cancelled at each step of queueing, connecting and reading, while the next ones take over their connections.
             for steps in range(0, 24, 2):
                 calls = [asyncio.create_task(cache.get("k")) for _ in range(slots + 10)]
@@ -265,3 +269,22 @@ def test_a_removal_is_awaited_while_it_reports_progress(connect: Connect, relay:
         with pytest.raises(RingholdError) as raised:
             invalidate(1, end)
         assert raised.value.code == code
+
+
+def test_responses_may_be_chunked_follow_an_interim_one_or_end_with_the_connection(connect: Connect, relay: Relay) -> None:
+    cache, item = connect(relay.url, retries=0), b'{"item":{"value":1}}'
+    chunked = b"HTTP/1.1 200 OK\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n14\r\n%b\r\n0\r\n\r\n" % item
+    early_hints = [b"HTTP/1.1 103 Early Hints\r\nContent-Type: application/octet-stream\r\n\r\n", *response(200, item)]
+    for parts in ([bytes([byte]) for byte in chunked], early_hints, [b"HTTP/1.0 200 OK\r\n\r\n", item]):
+        relay.respond = lambda _, parts=parts: parts  # type: ignore[misc]
+        assert cache.get("k") == 1
+    for parts in ([chunked[:-5]], [response(200, item)[0][:-1]], [b"-ERR unknown command\r\n"]):
+        relay.respond = lambda _, parts=parts: parts  # type: ignore[misc]
+        with pytest.raises(UnavailableError, match="unreachable"):
+            cache.get("k")
+
+
+def test_a_header_cannot_end_the_head_early(connect: Connect, relay: Relay) -> None:
+    with pytest.raises(ValueError, match="If-Match"):
+        connect(relay.url).delete("k", if_version="1-1\r\nX-Cache-Namespace: other")
+    assert not relay.requests

@@ -1,6 +1,7 @@
 """A client for Ringhold, the distributed cache. `Client` blocks, and `AsyncClient` has the same methods for asyncio."""
 
 from ._client import AsyncClient, Client
+from ._combiner import Combine
 from ._decorator import Cached
 from ._encoding import Backend, Item, Key, Metadata, Strategy
 from ._errors import BatchError, ConflictError, RingholdError, UnavailableError
@@ -20,6 +21,7 @@ __all__ = [
     "BatchError",
     "Cached",
     "Client",
+    "Combine",
     "Config",
     "ConfigChanges",
     "ConflictError",

@@ -33,6 +33,7 @@ _TYPES = {
         "tags kinds unset": ("a collection of str", _is_names),
         "values fields scores": ("a mapping", lambda value: hasattr(value, "items")),
         "metadata http_options": _optional("a mapping", lambda value: isinstance(value, Mapping)),
+        "combine": ('"none", "reads" or "all"', lambda value: value in ("none", "reads", "all")),
         "loader": ("a function", callable),
         "transaction": ("a Transaction", lambda value: hasattr(value, "operations")),
         "api_key": _optional("a str or a function", lambda value: isinstance(value, str) or callable(value)),
@@ -61,8 +62,12 @@ def checked(kind: C) -> C:
 def _checking(method: Callable[..., Any]) -> Callable[..., Any]:
     names = method.__code__.co_varnames[: method.__code__.co_argcount]
 
+    # Positional arguments before this one need no check.
+    first = next((at for at, name in enumerate(names) if name in _TYPES), len(names))
+
     def call(*args: Any, **kwargs: Any) -> Any:
-        check(method.__name__, (*zip(names, args, strict=False), *kwargs.items()))
+        if kwargs or len(args) > first:
+            check(method.__name__, (*zip(names, args, strict=False), *kwargs.items()))
         return method(*args, **kwargs)
 
     async def call_async(*args: Any, **kwargs: Any) -> Any:

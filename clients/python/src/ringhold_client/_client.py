@@ -7,10 +7,12 @@ from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeV
 import httpx
 
 from ._arguments import check
+from ._combiner import Combine, Combiner
 from ._credential import ApiKey, Credential
 from ._decorator import Cached, Tags, decorator
 from ._encoding import Backend, Key, Metadata, Strategy, encode_key, tag_list
 from ._http.choice import asyncio_http, blocking_http
+from ._items import Connection
 from ._load import Load, Settings
 from ._loading import Loading
 from ._local import LocalCache, LocalStore
@@ -18,6 +20,7 @@ from ._management import Management
 from ._obstacles import Obstacle, in_key
 from ._process import PerProcess
 from ._raw import Raw
+from ._reads import Reader
 from ._results.codecs import PLAIN, Codec, Serializer, SerializerCodec
 from ._runtime import AsyncioRuntime, BlockingRuntime, iterate, run
 from ._structures import Structures
@@ -29,6 +32,8 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _DEFAULT_URL = "http://localhost:8000"
+_ALTERING_OPTIONS = {"auth", "event_hooks", "transport", "mounts"}
+"""With these `http_options`, the application's code sees each request, and might give each caller another credential."""
 
 
 class Options(TypedDict, total=False):
@@ -42,6 +47,8 @@ class Options(TypedDict, total=False):
     retries: int
     """How often all routers are tried again, 2 by default."""
     local_cache: LocalCache | None
+    combine: Combine
+    """Which concurrent calls of an `AsyncClient` share a request. The default is `reads`, unless `http_options` can alter requests."""
     http_options: Mapping[str, Any]
     """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time."""
 
@@ -59,14 +66,16 @@ class _Core(Structures, Raw, Loading, Management, Transfer):
         timeout = options.get("timeout", 10)
         credential = Credential(options.get("api_key"), options.get("namespace"), timeout, is_async=is_async)
         parsed, http_options = [httpx.URL(url) for url in urls], options.get("http_options")
+        combine = options.get("combine", "reads" if _ALTERING_OPTIONS.isdisjoint(http_options or ()) else "none")
 
-        def connect() -> tuple[Transport, LocalStore | None]:
+        def connect() -> Connection:
             runtime = (
                 AsyncioRuntime(asyncio_http(parsed, http_options)) if is_async else BlockingRuntime(blocking_http(parsed, http_options))
             )
             transport = Transport(runtime, parsed, credential, timeout, options.get("retries", 2), http_options or {})
             settings = options.get("local_cache")
-            return transport, LocalStore(settings, transport) if settings else None
+            local, combiner = LocalStore(settings, transport) if settings else None, Combiner(transport, combine if is_async else "none")
+            return Connection(transport, local, combiner, Reader(transport, combiner, local))
 
         self._connection = PerProcess(connect)
 

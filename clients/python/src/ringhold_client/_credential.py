@@ -9,6 +9,8 @@ from ._encoding import given
 from ._errors import RingholdError, api_error
 
 ApiKey: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
+Identity: TypeAlias = Mapping[str, str]
+"""The headers of a credential at one moment."""
 
 NO_TOKEN = "no_token"
 
@@ -22,8 +24,10 @@ class Credential:
             raise ValueError("the API key and the namespace must be printable ASCII, without spaces or line breaks around them")
         if inspect.iscoroutinefunction(api_key) and not is_async:
             raise TypeError("api_key may be an async function only with AsyncClient")
+        self.fixed: Identity | None = None if self._function else self._headers
+        """The headers, if they never change."""
 
-    async def headers(self) -> Mapping[str, str]:
+    async def headers(self) -> Identity:
         """Raises `UnavailableError` if there is no token. That is an outage of its provider, so loaders stand in and streams keep trying."""
         if not self._function:
             return self._headers

@@ -21,6 +21,7 @@ Slot: TypeAlias = tuple[str, Backend | None]
 
 _ESCAPE = "\x10"
 _CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
+_IS_PLAIN = re.compile(r"[\w:-]+", re.ASCII).fullmatch
 _UNESCAPED = bytes(byte for byte in range(0x20, 0x7F) if byte != ord("%"))
 _CONTAINERS = (dict, list, tuple)
 _decoder = json.JSONDecoder()
@@ -75,6 +76,8 @@ def decode_text(text: str) -> Key:
 
 
 def key_path(endpoint: str, encoded_key: str) -> str:
+    if _IS_PLAIN(encoded_key):
+        return f"{endpoint}/{encoded_key}"
     # Dots are encoded too, because the keys `.` and `..` would be removed from the path.
     return f"{endpoint}/{quote(encoded_key, safe='').replace('.', '%2E')}"
 
@@ -115,9 +118,8 @@ def decode_value(fields: Mapping[str, Any]) -> Any:
     return base64.b64decode(fields["value"]) if fields.get("data_type") == "binary" else fields["value"]
 
 
-def decode_item(response: Mapping[str, Any]) -> Item | None:
-    """Decodes the response of `get`."""
-    return Item(**item_fields(response["cache_item"])) if response["found"] else None
+def decode_item(item: Mapping[str, Any] | None) -> Item | None:
+    return Item(**item_fields(item)) if item else None
 
 
 def item_fields(item: Mapping[str, Any]) -> dict[str, Any]:

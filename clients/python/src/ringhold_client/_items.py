@@ -1,13 +1,12 @@
 """The calls for items, batches, transactions, invalidation, keys and events."""
 
 import itertools
-import math
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from ._arguments import checked
+from ._combiner import Combiner, Kind
 from ._encoding import (
     Backend,
     Item,
@@ -15,7 +14,6 @@ from ._encoding import (
     Metadata,
     Strategy,
     decode_item,
-    decode_json,
     decode_text,
     decode_value,
     encode_json,
@@ -28,44 +26,60 @@ from ._encoding import (
 )
 from ._errors import RingholdError, api_error, batch_error, may_retry
 from ._events import Event, follow
-from ._http.messages import PROGRESS, Response
+from ._http.messages import PROGRESS
 from ._local import LocalStore
-from ._lookup import Lookup
-from ._parts import TAGS_MAX, chunks, in_parts, is_impossible
+from ._parts import TAGS_MAX, chunks, entries_of, in_parts, is_impossible
 from ._process import PerProcess
+from ._reads import ITEM_FIELDS, VALUE_FIELDS, EncodedItem, Lookup, Reader
 from ._transaction import Transaction
-from ._transport import Transport, decode_response
+from ._transport import ALONE, Prelude, Transport, decode_response
 from ._variants import marked, second_key, variant_of
 
 K = TypeVar("K", bound=Key)
 
 PAGE_SIZE = 1000
 _RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
-_MISS = {"found": False}
+_SET_BATCH = Kind("set-batch", is_read=False)
 _EVERYTHING: Any = ...
 """Stands for a pattern that was left out. None may be a pattern that the caller has failed to find."""
 
 
+class Connection(NamedTuple):
+    """The parts of a client that each process has for itself."""
+
+    transport: Transport
+    local: LocalStore | None
+    combiner: Combiner
+    reader: Reader
+
+
 @checked
 class Items:
-    _connection: PerProcess[tuple[Transport, LocalStore | None]]
+    _connection: PerProcess[Connection]
 
     @property
     def _transport(self) -> Transport:
-        return self._connection.get()[0]
+        return self._connection.get().transport
 
     @property
     def _local(self) -> LocalStore | None:
-        return self._connection.get()[1]
+        return self._connection.get().local
+
+    @property
+    def _reader(self) -> Reader:
+        return self._connection.get().reader
 
     async def get(self, key: Key, default: Any = None, *, backend: Backend | None = None) -> Any:
         """Returns the value of a key, or `default` if it is missing."""
-        _, response = await self._find(key, self._read, Lookup(backend))
-        return decode_value(response["cache_item"]) if response["found"] else default
+        if variant_of(key):
+            _, item = await self._find(key, self._reader.read, Lookup(backend))
+        else:
+            item = await self._reader.read(encode_key(key), Lookup(backend, VALUE_FIELDS))
+        return decode_value(item) if item else default
 
     async def get_item(self, key: Key, *, backend: Backend | None = None) -> Item | None:
         """Returns a value with its version, TTL, tags and metadata. It never comes from the in-process cache."""
-        return decode_item((await self._find(key, self._read_remote, Lookup(backend)))[1])
+        return decode_item((await self._find(key, self._reader.read_remote, Lookup(backend)))[1])
 
     async def set(
         self,
@@ -92,8 +106,11 @@ class Items:
         body = given(key=name, if_absent=if_absent or None, if_version=if_version) | (
             marked(item, key) if name == encode_key(key) else item
         )
+        content, (transport, _, combiner, _) = encode_json(body), self._connection.get()
         with self._writing([name], backend):
-            return str((await self._transport.call("POST", "set", body))["version"])
+            share = await combiner.join(_SET_BATCH, content) if combiner.takes_writes and not if_absent and if_version is None else ALONE
+            result = decode_response(await transport.send("POST", "set", content, prelude=share)) if isinstance(share, Prelude) else share
+        return str(result["version"])
 
     async def delete(self, key: Key, *, if_version: str | None = None, backend: Backend | None = None) -> bool:
         """Deletes a key, and returns whether it existed."""
@@ -132,19 +149,20 @@ class Items:
     async def get_many(self, keys: Iterable[K], *, backend: Backend | None = None) -> dict[K, Any]:
         """Returns the values of the keys that exist. If some keys fail, it raises a `BatchError` that has the other values."""
         keys = list(_key_list(keys))
-        results, errors = await self._batch("get-batch", {key: encode_key(key) for key in keys}, given(backend=backend))
-        variants = {key: variant for key in keys if (variant := variant_of(key)) and key in results}
+        variants = {key: variant for key in keys if (variant := variant_of(key))}
+        params = given(fields=ITEM_FIELDS if variants else VALUE_FIELDS, backend=backend)
+        results, errors = await self._batch("get-batch", {key: encode_key(key) for key in keys}, params)
         # A dictionary has one entry for equal keys, which must not be the result of only one of their variants.
-        for key in {key for key in keys if key in variants and variant_of(key) != variants[key]}:
-            results[key] = _MISS
+        for key in {key for key in keys if key in variants and key in results and variant_of(key) != variants[key]} if variants else ():
+            results[key] = None
         for key, variant in variants.items():
-            if results[key]["found"] and not variant.owns(results[key]["cache_item"]):
-                name = second_key(encode_key(key), results.pop(key)["cache_item"], variant)
+            if results.get(key) and not variant.owns(results[key]):
+                name = second_key(encode_key(key), results.pop(key), variant)
                 try:
-                    results[key] = await self._read_remote(name, Lookup(backend))
+                    results[key] = await self._reader.read_remote(name, Lookup(backend))
                 except RingholdError as error:
                     errors[key] = error
-        values = {key: item.value for key, result in results.items() if (item := decode_item(result))}
+        values = {key: decode_value(item) for key, item in results.items() if item}
         if errors:
             raise batch_error(errors, len(errors), len(results) + len(errors), values)
         return values
@@ -184,8 +202,8 @@ class Items:
         results = [(operation["op"], entry["result"]) for operation, entry in zip(operations, response["results"], strict=True)]
         for at, variant in transaction._variants.items():
             if (result := results[at][1])["found"] and not variant.owns(result["cache_item"]):
-                results[at] = ("get", _MISS)
-        return [decode_item(result) if op == "get" else result[_RESULT_FIELDS[op]] for op, result in results]
+                results[at] = ("get", {})
+        return [decode_item(result.get("cache_item")) if op == "get" else result[_RESULT_FIELDS[op]] for op, result in results]
 
     async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None, backend: Backend | None = None) -> int:
         """Deletes the items that have any of the tags or match the glob, in one backend or else in all, and returns their number."""
@@ -231,19 +249,23 @@ class Items:
         """
         return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None, backend=backend), reconnect)
 
-    async def _find(self, key: Key, read: Callable[[str, Lookup], Awaitable[Any]], lookup: Lookup) -> tuple[str, Any]:
-        """Returns the name under which a key's value belongs, and the response of `get`. The result of another variant is a miss."""
-        second_lookup = Lookup(lookup.backend, lookup.is_counted)
-        response = await read(name := encode_key(key), lookup)
-        if not (variant := variant_of(key)) or not response["found"] or variant.owns(response["cache_item"]):
-            return name, response
-        name = second_key(name, response["cache_item"], variant)
+    async def _find(
+        self, key: Key, read: Callable[[str, Lookup], Awaitable[EncodedItem | None]], lookup: Lookup
+    ) -> tuple[str, EncodedItem | None]:
+        """Returns the name under which a key's value belongs, and its item. The result of another variant is a miss."""
+        second_lookup = Lookup(lookup.backend, is_counted=lookup.is_counted)
+        item = await read(name := encode_key(key), lookup)
+        if not (variant := variant_of(key)) or not item or variant.owns(item):
+            return name, item
+        name = second_key(name, item, variant)
         return name, await read(name, second_lookup)
 
     async def _name_of_result(self, key: Key, backend: Backend | None) -> str:
         """Costs a read only for a key with a variant. A credential that may not read takes the first item's place."""
+        if not variant_of(key):
+            return encode_key(key)
         try:
-            return (await self._find(key, self._read_remote, Lookup(backend, is_counted=True)))[0] if variant_of(key) else encode_key(key)
+            return (await self._find(key, self._reader.read_remote, Lookup(backend, is_counted=True)))[0]
         except RingholdError as error:
             if error.status != 403:
                 raise
@@ -257,32 +279,6 @@ class Items:
             )
             return item
         return marked(item, key)
-
-    async def _send_read(self, name: str, lookup: Lookup, *, stale: bool | None = None, fail_fast: bool = False) -> Response:
-        response = await self._transport.send("GET", key_path("get", name), params=lookup.params(stale=stale), fail_fast=fail_fast)
-        lookup.is_counted = True
-        return response
-
-    async def _read_remote(self, name: str, lookup: Lookup) -> Any:
-        return decode_response(await self._send_read(name, lookup))
-
-    async def _read(self, name: str, lookup: Lookup, **options: Any) -> Any:
-        """Returns the response of `get`, from the in-process cache if it is there."""
-        if (local := self._local) is None:
-            return decode_response(await self._send_read(name, lookup, **options))
-        if content := local.get(slot := (name, lookup.backend)):
-            return decode_json(content)
-        ticket, started_at, expires_at = local.begin_read(slot), time.monotonic(), 0.0
-        try:
-            received = await self._send_read(name, lookup, **options)
-            response = decode_response(received)
-            if response["found"] and not response.get("stale"):
-                # The TTL was rounded up.
-                ttl = response["cache_item"]["ttl"]
-                content, expires_at = received.content, math.inf if ttl is None else started_at + ttl - 1
-            return response
-        finally:
-            local.end_read(slot, ticket, content, expires_at)
 
     @contextmanager
     def _writing(self, names: Iterable[str], backend: Backend | None = None) -> Iterator[None]:
@@ -312,14 +308,16 @@ class Items:
 
         async def send(keys: Sequence[K]) -> list[Any]:
             # A warm-up's entries are objects with one member each, which are merged.
-            frame, inner = (b"{%b}", slice(1, -1)) if path == "warm" else (b"[%b]", slice(None))
-            content = frame % b",".join(pending[key][inner] for key in keys)
+            if path == "warm":
+                content = b"{%b}" % b",".join(pending[key][1:-1] for key in keys)
+            else:
+                content = b"[%b]" % b",".join(map(pending.__getitem__, keys))
             response = decode_response(await self._transport.send("POST", path, content, params=params, repeatable=is_read))
             on_response(response)
-            responses = list(response["results"])
+            responses = entries_of(response)
             # A response has a size limit too. The values that have not fit are read again.
             left_out = [
-                at for at, entry in enumerate(responses) if is_read and not entry["success"] and entry["error"]["code"] == "too_large"
+                at for at, entry in enumerate(responses) if is_read and entry and "error" in entry and entry["error"]["code"] == "too_large"
             ]
             if 0 < len(left_out) < len(keys):
                 for at, entry in zip(left_out, await send([keys[at] for at in left_out]), strict=True):
@@ -339,12 +337,13 @@ class Items:
                         error.outcome = "unknown"
                     raise
                 for key, entry in zip(keys, responses, strict=True):
-                    if entry["success"]:
-                        results[key] = entry.get("result")
-                        errors.pop(key, None)
-                    else:
+                    if entry and "error" in entry:
                         errors[key] = api_error(entry["error"])
-            pending = {key: entry for key, entry in pending.items() if key in errors and may_retry(errors[key], is_read)}
+                    else:
+                        results[key] = entry
+                        if errors:
+                            errors.pop(key, None)
+            pending = {key: pending[key] for key in errors if key in pending and may_retry(errors[key], is_read)}
             if not pending or attempt >= self._transport.retries:
                 break
             await self._transport.pause(attempt, 0)

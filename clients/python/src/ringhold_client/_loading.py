@@ -17,10 +17,10 @@ from ._encoding import Backend, Key, Slot, decode_json, decode_text, given, key_
 from ._errors import ConflictError, RingholdError, UnavailableError
 from ._items import Items
 from ._load import ForeignItem, Load, Loaded
-from ._lookup import Lookup
 from ._obstacles import Obstacle, in_refusal
 from ._outage import log
 from ._process import PerProcess
+from ._reads import EncodedItem, Lookup
 from ._transport import Transport, decode_response
 from ._variants import generation_of, key_beside
 
@@ -61,7 +61,7 @@ class _Lease:
     async def acquire(self, wait: float) -> Any:
         """Reads the key, and takes the lease if the key is missing or stale and nobody else has it. It always follows another read."""
         settings = self._load.settings
-        params = Lookup(settings.backend, is_counted=True).params(lease=self._seconds, wait=int(wait * 1000), stale=settings.stale_ttl > 0)
+        params = given(lease=self._seconds, wait=int(wait * 1000), stale=settings.stale_ttl > 0, backend=settings.backend, peek=True)
         path = key_path("get", self._load.name)
         response = await self._transport.send("GET", path, params=params, fail_fast=True, timeout=self._transport.timeout + wait)
         body = decode_response(response)
@@ -102,6 +102,10 @@ class _Lease:
             await self._delete(token, is_first=False)
 
 
+def _lookup_of(load: Load) -> Lookup:
+    return Lookup(load.settings.backend, takes_stale=load.settings.stale_ttl > 0, fail_fast=True)
+
+
 class _RunningLoads:
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -125,17 +129,15 @@ class Loading(Items):
         self._running = PerProcess(_RunningLoads)
 
     async def _get_or_load(self, load: Load) -> Any:
-        lookup = Lookup(load.settings.backend)
+        lookup = _lookup_of(load)
         for _ in range(_LOOKUPS_MAX):
             if load.obstacle or load.is_nested():
                 break
             try:
-                if (local := self._local) and (content := local.get(load.slot)):
-                    return load.result(decode_json(content)["cache_item"])
                 return await self._find_or_load(load, lookup)
             except ForeignItem as foreign:
                 # The result has an item of its own, which only a counted read protects from eviction.
-                load, lookup = foreign.load, Lookup(lookup.backend)
+                load, lookup = foreign.load, _lookup_of(load)
             except _SecondKeyRefused as refusal:
                 load = await self._displace(*refusal.args)
         return (await self._run(load)).result
@@ -179,21 +181,21 @@ class Loading(Items):
         deadline = time.monotonic() + load.settings.lease + 1
         while (remaining := deadline - time.monotonic()) > 0:
             try:
-                response = await self._read(load.name, lookup, stale=load.settings.stale_ttl > 0, fail_fast=True)
+                item, has_response = await self._reader.read(load.name, lookup), True
             except RingholdError as error:
                 self._tolerate(error, load)
-                response = None
-            if response and response["found"]:
-                return self._serve(load, response)
+                item, has_response = None, False
+            if item:
+                return self._serve(load, item)
             running = self._running.get()
             if load.slot in running.unencodable or load.may_be_nested():
-                return await self._lead(load, _Flight(None), deadline if response else 0, may_wait=False)
+                return await self._lead(load, _Flight(None), deadline if has_response else 0, may_wait=False)
             own, place = _Flight(self._transport.runtime.signal()), (self._transport.runtime.scope(), load.slot, load.variant)
             with running.lock:
                 flight = running.flights.setdefault(place, own)
             if flight is own:
                 try:
-                    return await self._lead(load, flight, deadline if response else 0)
+                    return await self._lead(load, flight, deadline if has_response else 0)
                 except Exception as error:
                     flight.error = None if isinstance(error, ForeignItem | _SecondKeyRefused) else error
                     raise
@@ -253,14 +255,11 @@ class Loading(Items):
 
     async def _peek(self, load: Load) -> Any:
         """Returns the item that the cluster has at the moment, or None."""
-        lookup = Lookup(load.settings.backend, is_counted=True)
-        return decode_response(await self._send_read(load.name, lookup, stale=load.settings.stale_ttl > 0, fail_fast=True)).get(
-            "cache_item"
-        )
+        return await self._reader.read_remote(load.name, replace(_lookup_of(load), is_counted=True))
 
-    def _serve(self, load: Load, response: Mapping[str, Any]) -> Any:
-        value = load.result(response["cache_item"])
-        if response.get("stale"):
+    def _serve(self, load: Load, item: EncodedItem) -> Any:
+        value = load.result(item)
+        if item["ttl"] == 0:
             running = self._running.get()
             with running.lock:
                 running.refreshes = {slot: is_running for slot, is_running in running.refreshes.items() if is_running()}

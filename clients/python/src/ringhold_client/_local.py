@@ -30,13 +30,13 @@ class LocalCache:
 
 
 class LocalStore:
-    """An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value."""
+    """An LRU cache of encoded items. Each hit is decoded anew, so callers never share a mutable value."""
 
     def __init__(self, settings: LocalCache, transport: Transport) -> None:
         self._settings, self._transport = settings, transport
         self._lock = threading.RLock()
         self._entries = OrderedDict[Slot, tuple[bytes, float, bool]]()
-        """For each slot, the response, its expiry, and whether it is that of `get_raw`. A slot has only the form that was read last."""
+        """For each slot, the item, its expiry, and whether it is that of `get_raw`. A slot has only the form that was read last."""
         self._bytes = 0
         self._tickets: dict[Slot, object] = {}
         self._trusted_until = 0.0

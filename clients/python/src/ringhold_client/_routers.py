@@ -35,7 +35,7 @@ class Router:
         name = url.netloc.decode()
         self.route = f"{name} through {proxy}" if proxy else name
         """Names the router in errors."""
-        self.origin = Origin(f"{url.scheme}://{userinfo}{name}", is_tls, url.raw_host.decode(), url.port or (443 if is_tls else 80))
+        self.origin = Origin(f"{url.scheme}://{userinfo}{name}", name, is_tls, url.raw_host.decode(), url.port or (443 if is_tls else 80))
         self.root = url.raw_path.decode().rstrip("/")
         self.is_down = False
         self.served_at = self.next_probe = -math.inf

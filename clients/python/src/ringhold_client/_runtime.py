@@ -144,9 +144,13 @@ class AsyncioRuntime:
         return await asyncio.shield(_start(work, self._state().shielded))
 
     def spawn(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> Callable[[], bool]:
-        state = self._state()
-        task = _start(work, state.daemons if daemon else state.workers)
+        task = self.start(work, daemon=daemon)
         return lambda: not task.done() and task.get_loop().is_running()
+
+    def start(self, work: Coroutine[Any, Any, None], *, daemon: bool) -> asyncio.Task[None]:
+        """Works like `spawn`, but returns the task."""
+        state = self._state()
+        return _start(work, state.daemons if daemon else state.workers)
 
     async def close(self, seconds: float) -> None:
         if state := self._loops.get(asyncio.get_running_loop()):

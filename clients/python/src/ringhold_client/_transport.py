@@ -7,13 +7,14 @@ import http.client
 import itertools
 import random
 import time
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeAlias
 from urllib.parse import quote
 
 import httpx
 
-from ._credential import NO_TOKEN, Credential
+from ._credential import NO_TOKEN, Credential, Identity
 from ._encoding import decode_json, encode_json
 from ._errors import RingholdError, api_error, may_retry
 from ._http.messages import Failure, Headers, NoResponse, Request, Response, Stream
@@ -24,6 +25,27 @@ from ._runtime import Runtime
 
 FIRST_PAUSE = 0.1
 _API = "/api/cache/"
+_JSON = {"Content-Type": "application/json"}
+
+Judge: TypeAlias = Callable[[Response], int]
+"""Returns the status that describes a router's health, for a response whose own status does not."""
+
+
+@dataclass(frozen=True, slots=True)
+class Prelude:
+    """What a call has done before its own request, while it tried to share one."""
+
+    identity: Identity | None = None
+    """The credential for the first attempt."""
+    error: RingholdError | None = None
+    """Why the call's first attempt has failed."""
+    router: Router | None = None
+    """Where it has failed. None means before it was sent, because there was no token."""
+    is_counted: bool = False
+    """Whether the cluster has counted the read already."""
+
+
+ALONE = Prelude()
 
 
 class Transport:
@@ -40,8 +62,8 @@ class Transport:
         self.keyspace = (frozenset(map(str, urls)), credential.namespace)
         """Is equal for clients that see the same keys."""
         self.credential = credential
-        self._routers = Routers(runtime, [Router(url, describe_proxy(url, http_options)) for url in urls], credential, timeout)
-        log = OutageLog(self._routers)
+        self.routers = Routers(runtime, [Router(url, describe_proxy(url, http_options)) for url in urls], credential, timeout)
+        log = OutageLog(self.routers)
         self.report, self.warn = log.report, log.warn
 
     async def call(self, method: str, path: str, body: object = None, **options: Any) -> Any:
@@ -54,29 +76,39 @@ class Transport:
         path: str,
         content: bytes | None = None,
         *,
-        params: Mapping[str, object] | None = None,
+        params: Mapping[str, object] | str = "",
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
         fail_fast: bool = False,
         timeout: float | None = None,
         stream: bool = False,
+        prelude: Prelude = ALONE,
     ) -> Response:
         """Tries each router in turn, and after a pause all of them again, for as long as that is safe.
 
         A `repeatable` request does no harm if it is applied twice, which holds for every GET. With `fail_fast` there is only one round,
         and it leaves out the routers that are down. `timeout` is for requests that the router may hold on purpose.
         """
-        repeatable, target = repeatable or method == "GET", _API + path + _query(params) if params else _API + path
-        headers = {**({"Content-Type": "application/json"} if content else {}), **(headers or {})}
-        error, is_repeat = None, False
+        repeatable, target = repeatable or method == "GET", _API + path + (params if isinstance(params, str) else query(params))
+        headers = {**_JSON, **(headers or {})} if content else headers or {}
+        identity, error, is_repeat = prelude.identity, prelude.error, False
+        if error and not may_retry(error, repeatable):
+            raise error
+        probe = f"{_API}{path}?peek=true" if fail_fast and method == "GET" else None
         for attempt in itertools.count():
-            retry_after = 0.0
-            for router in await self._routers.order(fail_fast, f"{_API}{path}?peek=true" if fail_fast and method == "GET" else None):
+            routers, retry_after = await self.routers.order(fail_fast, probe), 0.0
+            if attempt == 0 and error:
+                routers, retry_after = (
+                    [one for one in routers if one is not prelude.router and not _is_everywhere(error)],
+                    error.retry_after,
+                )
+            for router in routers:
                 request = Request(method, router.origin, router.root + target, headers, timeout or self.timeout, content, stream)
                 if fail_fast and not timeout:
-                    request.is_futile = functools.partial(self._routers.is_futile, router)
+                    request.is_futile = functools.partial(self.routers.is_futile, router)
                 try:
-                    response = await self._send_with_credential(router, request, repeatable)
+                    first, identity = identity, None
+                    response = await self._send_with_credential(router, request, repeatable, first)
                 except RingholdError as failure:
                     if not may_retry(failure, repeatable):
                         raise
@@ -85,23 +117,33 @@ class Transport:
                 else:
                     response.is_repeat |= is_repeat
                     return response
-                # Rate limits hold for the whole cluster, and a token is needed everywhere, so another router would not help.
-                if error.status == 429 or error.code == NO_TOKEN:
+                if _is_everywhere(error):
                     break
             if fail_fast or attempt >= self.retries or retry_after > self.timeout:
                 break
             await self.pause(attempt, retry_after)
         raise error or api_error({"code": "unreachable", "detail": "No router could serve requests a moment ago", "outcome": "not_applied"})
 
+    async def post_once(
+        self, router: Router, path: str, content: bytes, identity: Identity, judge: Judge, *, repeatable: bool, fail_fast: bool
+    ) -> Response:
+        """Makes one attempt at one router."""
+        request = Request("POST", router.origin, router.root + _API + path, {**identity, **_JSON}, self.timeout, content)
+        if fail_fast:
+            request.is_futile = functools.partial(self.routers.is_futile, router)
+        return await self._send_to(router, request, repeatable, judge)
+
     async def pause(self, attempt: int, retry_after: float) -> None:
         """Waits for `retry_after`, and for an exponential backoff with jitter."""
         backoff = min(FIRST_PAUSE * 2 ** min(attempt, 10), self.timeout)
         await self.runtime.sleep(retry_after + backoff * random.uniform(0.5, 1))
 
-    async def _send_with_credential(self, router: Router, request: Request, may_repeat: bool) -> Response:
+    async def _send_with_credential(self, router: Router, request: Request, may_repeat: bool, identity: Identity | None) -> Response:
         """A token may expire on the way, so a refused request is sent once more if there is a newer one."""
-        own, used = request.headers, await self.credential.headers()
-        request.headers = {**used, **own}
+        own, used = request.headers, identity or self.credential.fixed
+        if used is None:
+            used = await self.credential.headers()
+        request.headers = {**used, **own} if own else used
         try:
             return await self._send_to(router, request, may_repeat)
         except RingholdError as error:
@@ -110,29 +152,34 @@ class Transport:
         request.headers = {**current, **own}
         return await self._send_to(router, request, may_repeat)
 
-    async def _send_to(self, router: Router, request: Request, may_repeat: bool) -> Response:
+    async def _send_to(self, router: Router, request: Request, may_repeat: bool, judge: Judge | None = None) -> Response:
         started_at = time.monotonic()
         try:
             response = await self.runtime.send(request)
             if response.stream and not request.is_stream:
                 response = await _after_progress(response.stream, response.headers)
         except NoResponse as problem:
-            self._routers.record_failure(router, problem.failure, started_at)
+            self.routers.record_failure(router, problem.failure, started_at)
             if not may_repeat or problem.failure is not Failure.BROKEN:
                 raise _unreachable(router, problem) from problem.__cause__
         else:
-            self._routers.record_response(router, response.status, started_at)
+            self.routers.record_response(router, judge(response) if judge else response.status, started_at)
             if 200 <= response.status < 300 or response.is_miss:
                 return response
             raise api_error(_error_body(response, router), response.status, _seconds_to_wait(response.headers.get("Retry-After", "")))
         try:
-            response = await self._send_to(router, request, False)
+            response = await self._send_to(router, request, False, judge)
         except RingholdError as error:
             # The first attempt may have been applied, whatever became of the second.
             error.outcome = error.outcome and "unknown"
             raise
         response.is_repeat = True
         return response
+
+
+def _is_everywhere(error: RingholdError) -> bool:
+    """Rate limits hold for the whole cluster, and a token is needed everywhere, so another router would not help."""
+    return error.status == 429 or error.code == NO_TOKEN
 
 
 async def _after_progress(stream: Stream, headers: Headers) -> Response:
@@ -156,10 +203,11 @@ def decode_response(response: Response) -> Any:
         raise api_error({"code": "http_error", "detail": detail, "outcome": "unknown"}, response.status) from cause
 
 
-def _query(params: Mapping[str, object]) -> str:
+def query(params: Mapping[str, object]) -> str:
     """A list repeats its parameter."""
     pairs = ((name, one) for name, value in params.items() for one in (value if isinstance(value, list) else [value]))
-    return "?" + "&".join(f"{name}={str(one).lower() if isinstance(one, int) else quote(_text(one), safe='')}" for name, one in pairs)
+    text = "&".join(f"{name}={str(one).lower() if isinstance(one, int) else quote(_text(one), safe=',')}" for name, one in pairs)
+    return text and f"?{text}"
 
 
 def _text(value: object) -> str:

@@ -6,14 +6,15 @@ from typing import Any
 
 import httpx
 
+from .aio import AsyncioHttp
+from .blocking import BlockingHttp
 from .custom import AsyncHttpx, BlockingHttpx
 from .messages import Http
 from .proxies import proxy_for, with_exempt_ranges
-from .standard import StandardHttp
 
 
 def blocking_http(urls: Sequence[httpx.URL], options: Mapping[str, Any] | None) -> Http:
-    return BlockingHttpx(with_exempt_ranges(urls, options or {})) if _needs_httpx(urls, options) else StandardHttp(_tls(urls))
+    return BlockingHttpx(with_exempt_ranges(urls, options or {})) if _needs_httpx(urls, options) else BlockingHttp(_tls(urls))
 
 
 def asyncio_http(urls: Sequence[httpx.URL], options: Mapping[str, Any] | None) -> Callable[[], Http]:
@@ -23,11 +24,8 @@ def asyncio_http(urls: Sequence[httpx.URL], options: Mapping[str, Any] | None) -
         # The first one is created now, so that wrong options are refused by the client's constructor.
         unused = [AsyncHttpx(complete)]
         return lambda: unused.pop() if unused else AsyncHttpx(complete)
-    # Programs that use only the blocking client do not pay for this import.
-    from .aio import AioHttp
-
     tls = _tls(urls)
-    return lambda: AioHttp(tls)
+    return lambda: AsyncioHttp(tls)
 
 
 def _needs_httpx(urls: Sequence[httpx.URL], options: Mapping[str, Any] | None) -> bool:

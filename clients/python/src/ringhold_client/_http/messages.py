@@ -19,6 +19,8 @@ _CONNECT_SECONDS_MAX = 2.0
 class Origin(NamedTuple):
     url: str
     """The URL without its path."""
+    authority: str
+    """The value of the header `Host`."""
     is_tls: bool
     host: str
     port: int

@@ -1,20 +1,18 @@
-"""Blocking requests through `http.client`. The coroutines here never suspend."""
+"""Blocking requests. The coroutines here never suspend."""
 
 import collections
 import contextlib
-import http.client
-import io
 import socket
 import ssl
 import time
-from typing import Any
 
+from .exchange import Receiver, encode
 from .messages import CONNECTIONS_MAX, IDLE_SECONDS_MAX, POLL_SECONDS, Failure, NoResponse, Origin, Request, Response, is_readable
 
-_ERRORS = (OSError, http.client.HTTPException)
+_READ_BYTES_MAX = 1 << 16
 
 
-class StandardHttp:
+class BlockingHttp:
     """A pool of keep-alive connections that threads share. A request never waits for another one's connection."""
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
@@ -25,24 +23,27 @@ class StandardHttp:
         self._is_closed = False
 
     async def send(self, request: Request) -> Response:
-        deadline, idle = time.monotonic() + request.timeout, self._idle[request.origin]
+        deadline, idle, parts = time.monotonic() + request.timeout, self._idle[request.origin], encode(request)
         connection = _reuse(idle) or _Connection(request, self._tls)
         self._busy.add(connection)
+        received = connection.receiver
         try:
-            response = connection.exchange(request, deadline)
-            if request.is_streamed(response.status, response.headers):
-                return Response(response.status, response.headers, stream=_Stream(self, connection, response, request.timeout))
-            content = response.read()
+            connection.exchange(request, parts, deadline)
+            if request.is_streamed(received.status, received.headers):
+                return Response(received.status, received.headers, stream=_Stream(self, connection, request.timeout))
+            while not received.is_complete:
+                connection.receive()
         except BaseException as error:
             self.discard(connection)
-            if not isinstance(error, _ERRORS):
+            if not isinstance(error, OSError):
                 raise
             if isinstance(error, TimeoutError):
                 raise NoResponse(Failure.TIMED_OUT) from error
             # What has broken this connection has probably broken the idle ones too.
             _close_all(idle)
             raise NoResponse(Failure.BROKEN) from error
-        if connection.is_reusable and len(idle) < CONNECTIONS_MAX:
+        response = Response(received.status, received.headers, received.take_body())
+        if received.is_reusable and len(idle) < CONNECTIONS_MAX:
             self._busy.discard(connection)
             connection.idle_since = time.monotonic()
             idle.append(connection)
@@ -50,7 +51,7 @@ class StandardHttp:
                 _close_all(idle)
         else:
             self.discard(connection)
-        return Response(response.status, response.headers, content)
+        return response
 
     def discard(self, connection: "_Connection") -> None:
         self._busy.discard(connection)
@@ -67,53 +68,42 @@ class StandardHttp:
 
 
 class _Connection:
-    """Stands in for the socket of an `HTTPConnection`, whose own timeout would begin anew with every byte that arrives."""
+    """A socket whose time limit covers a whole request. That of a plain one begins anew with every byte that arrives."""
 
     def __init__(self, request: Request, tls: ssl.SSLContext | None) -> None:
-        origin, timeout = request.origin, request.connect_timeout
-        self._http = (
-            http.client.HTTPSConnection(origin.host, origin.port, timeout=timeout, context=tls)
-            if origin.is_tls
-            else http.client.HTTPConnection(origin.host, origin.port, timeout=timeout)
-        )
+        origin = request.origin
         try:
-            self._http.connect()
+            self.socket = socket.create_connection((origin.host, origin.port), request.connect_timeout)
+            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if origin.is_tls and tls:
+                self.socket = tls.wrap_socket(self.socket, server_hostname=origin.host)
         except OSError as error:
-            self._http.close()
             raise NoResponse(Failure.UNREACHABLE) from error
-        self.socket: socket.socket = self._http.sock
-        self._http.sock = self
-        self._is_futile = request.is_futile
-        self.is_reusable, self.idle_since, self.deadline = True, 0.0, 0.0
+        self.receiver, self._is_futile = Receiver(), request.is_futile
+        self.idle_since, self.deadline = 0.0, 0.0
 
-    def exchange(self, request: Request, deadline: float) -> http.client.HTTPResponse:
+    def exchange(self, request: Request, parts: list[bytes], deadline: float) -> None:
+        """Sends a request, and waits for the head of its response."""
         self.deadline, self._is_futile = deadline, request.is_futile
-        self._http.request(request.method, request.target, request.content, request.headers)
-        return self._http.getresponse()
-
-    def sendall(self, data: bytes) -> None:
-        self.socket.settimeout(self._remaining())
+        self.receiver.begin()
         try:
-            self.socket.sendall(data)
+            for part in parts:
+                self.socket.settimeout(self._remaining())
+                self.socket.sendall(part)
         except (ConnectionError, ssl.SSLEOFError):
             # A server that refuses a large body may have responded before it closed the connection.
-            self.is_reusable = False
+            self.receiver.is_reusable = False
+        while not self.receiver.status:
+            self.receive()
 
-    def receive(self, buffer: Any) -> int:
+    def receive(self) -> None:
         while True:
             self.socket.settimeout(min(self._remaining(), POLL_SECONDS) if self._is_futile else self._remaining())
             try:
-                return self.socket.recv_into(buffer)
+                return self.receiver.feed(self.socket.recv(_READ_BYTES_MAX))
             except TimeoutError:
                 if not self._is_futile or self._is_futile():
                     raise
-
-    def makefile(self, _mode: str) -> io.BufferedReader:
-        return io.BufferedReader(_Reader(self))
-
-    def close(self) -> None:
-        """`http.client` calls this for the last response of a connection, before the body is read."""
-        self.is_reusable = False
 
     def _remaining(self) -> float:
         if (seconds := self.deadline - time.monotonic()) <= 0:
@@ -121,30 +111,18 @@ class _Connection:
         return seconds
 
 
-class _Reader(io.RawIOBase):
-    def __init__(self, connection: _Connection) -> None:
-        self._connection = connection
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        return self._connection.receive(buffer)
-
-
 class _Stream:
-    def __init__(self, pool: StandardHttp, connection: _Connection, response: http.client.HTTPResponse, timeout: float) -> None:
-        self._pool, self._connection, self._response, self._timeout = pool, connection, response, timeout
+    def __init__(self, pool: BlockingHttp, connection: _Connection, timeout: float) -> None:
+        self._pool, self._connection, self._timeout = pool, connection, timeout
 
     async def read(self) -> bytes:
-        self._connection.deadline = time.monotonic() + self._timeout
-        try:
-            return self._response.read1(1 << 16)
-        except _ERRORS:
-            return b""
+        self._connection.deadline, received = time.monotonic() + self._timeout, self._connection.receiver
+        with contextlib.suppress(OSError):
+            while not received.parts and not received.is_complete:
+                self._connection.receive()
+        return received.take_body()
 
     async def close(self) -> None:
-        self._response.close()
         self._pool.discard(self._connection)
 
 
