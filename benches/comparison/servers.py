@@ -127,6 +127,13 @@ class Machine(ExitStack):
         wait_until("Valkey", lambda: call(port, "PING") == "+PONG")
         return System("Valkey", [port], [pid])
 
+    def valkey_with_replica(self) -> System:
+        """One primary, whose writes do not wait for its replica."""
+        primary = self.valkey()
+        replica = self.valkey("--replicaof", "127.0.0.1", primary.ports[0])
+        wait_for_replicas(primary.ports)
+        return System("Valkey with a replica", primary.ports, primary.pids + replica.pids)
+
     def valkey_cluster(self, shards: int = SHARDS) -> System:
         """Primaries with one replica each."""
         buses = [self.free_port() for _ in range(2 * shards)]
