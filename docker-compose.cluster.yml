@@ -12,7 +12,28 @@
 # After a change of the settings or the image, `up` restarts all nodes at once, which loses the items without RINGHOLD_PERSIST=true.
 #
 # Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
-# the image fix. docs/operate/compose.md is the manual, and lists the variables that only this file reads.
+# the image fix. docs/operate/compose.md is the manual.
+#
+# Only Compose reads the following variables. Paths must be absolute or begin with `./`.
+#
+#   RINGHOLD_PORT             The API's port on the host, 8000 by default. Without authentication it is on loopback, unless it has an
+#                             address, as in 0.0.0.0:8000.
+#   RINGHOLD_REDIS_BIND       The host address of the Redis port: 127.0.0.1 by default, or 0.0.0.0 with authentication.
+#   HAPROXY_CERTS             A folder with the balancer's tls.crt and tls.key, which turns on TLS. User 99 must be able to read them.
+#   RINGHOLD_INNER_URL        The API's address for `backup` and `config`. If port 8000 needs TLS, use http://balancer:8080.
+#   RINGHOLD_CONFIG           The document that `config` applies.
+#   RINGHOLD_NODE_4 to _9     1 runs that node. Leave these to `deploy/cluster add-node` and `remove-node`.
+#   RINGHOLD_LOG_FILE_SIZE    The size of each of a container's five log files. For another driver than json-file, give the services
+#                             `logging: {driver: NAME}` in an override file.
+#   BACKUP_EVERY, BACKUP_KEEP                 The interval and the number of scheduled backups.
+#   PROMETHEUS_PORT, GRAFANA_PORT             Their ports on the host's loopback address.
+#   PROMETHEUS_KEY_FILE                       The file with Prometheus' API key.
+#   GRAFANA_PASSWORD                          The password of Grafana's user `admin`, which Grafana reads only at its first start.
+#   RINGHOLD_IMAGE, HAPROXY_IMAGE, PROMETHEUS_IMAGE, GRAFANA_IMAGE        The images.
+#   RINGHOLD_BASE, RINGHOLD_BUILDER           The base image, and the image that compiles the sources.
+#   RINGHOLD_PROFILE          The Cargo profile. `release` builds sooner than `dist`, and `dev` is not optimised.
+#   RINGHOLD_TARGET           The Dockerfile's stage. `host` copies target/release/ringhold instead of compiling. Without BuildKit, a
+#                             missing binary does not fail the build, but the containers cannot start.
 
 # By default, Docker keeps all output of a container, on the disk that also holds the nodes' volumes.
 x-logging: &logging
@@ -214,7 +235,7 @@ services:
     volumes: ["node-3:/var/lib/ringhold"]
 
   # `deploy/cluster add-node` turns on the next of these in `.env`. They are in this file, and not in a profile, so that every `up` and
-  # `down` includes them.
+  # `down` includes them. They are assigned to the three zones in turn.
   node-4:
     <<: *added-node
     scale: ${RINGHOLD_NODE_4:-0}

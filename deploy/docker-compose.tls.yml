@@ -1,5 +1,5 @@
 # Certificate files between the nodes and routers of docker-compose.cluster.yml, for those who need separate roles. Otherwise
-# `deploy/cluster secure` is simpler. docs/operate/compose.md explains both.
+# `deploy/cluster secure` is simpler. docs/operate/compose.md explains that.
 #
 #   ringhold certs init node-1 node-2 node-3 && sudo chown -R 10001 certs/*/      # containers run as this user
 #   echo COMPOSE_FILE=docker-compose.cluster.yml:deploy/docker-compose.tls.yml >>.env
@@ -8,6 +8,9 @@
 #
 # Each container mounts its own folder, so that it sees renewed files; the authority's key stays outside. Before `deploy/cluster add-node`,
 # run `ringhold certs node node-4`. Nodes added by `--scale node=N` have no certificate for their name and cannot join.
+#
+# `deploy/cluster secure` keeps these certificates, and adds their paths to `.env`. Nodes and routers that are started without this file
+# then fail instead of running without TLS.
 
 x-files: &files
   RINGHOLD_INTERNAL_CERT_FILE: /certs/tls.crt
