@@ -2,6 +2,7 @@
 
 # The objects are named after the release: RELEASE, RELEASE-node and so on. fullnameOverride replaces RELEASE in those names. nameOverride
 # makes it RELEASE-NAME, and also becomes the label app.kubernetes.io/name. Neither can be changed after the installation.
+# Two copies of the chart in one release need different values of nameOverride, because only that keeps their selectors apart.
 nameOverride: ""
 fullnameOverride: ""
 # For all objects and pods, but never for selectors or the nodes' volume claims. Changing them restarts the pods.
@@ -18,8 +19,9 @@ imagePullSecrets: []
 # Internal DNS domain of the cluster.
 clusterDomain: cluster.local
 
-# runAsUser, runAsGroup and fsGroup of all pods. Each is 10001 by default, and null leaves it to the platform. On OpenShift, which assigns
-# them, they are left out by default.
+# runAsUser, runAsGroup and fsGroup of all pods. Each is 10001 by default, and null leaves it to the platform, which must then set an fsGroup,
+# or the nodes cannot write to their volumes. On OpenShift they are left out by default, so that the policy restricted-v2 can assign them,
+# unless the release's pods already run as 10001. There, `helm template` needs `--api-versions security.openshift.io/v1`.
 podSecurityContext: {}
 
 node:
@@ -29,7 +31,7 @@ node:
   scaleIn:
     # With authentication on, the hook needs a CACHE_API_KEY with the scope admin in existingSecret.
     hook: true
-    # Scales in even if a node is down or the remaining nodes are too small, which can lose items.
+    # Scales in even if a node is down or the remaining nodes are too small, which can lose items. Unset it afterwards.
     force: false
   # Gives each node and router the zone of its machine. Needs Kubernetes 1.35, or 1.34 with the feature gate PodTopologyLabelsAdmission.
   zoneFromMachine: false
@@ -50,6 +52,7 @@ node:
   nodeSelector: {}
   tolerations: []
   # Never puts two nodes on one machine. A pod then stays pending until there is a machine for it, which makes an autoscaler add one.
+  # That machine must be in the zone of the pod's volume.
   requireSeparateMachines: false
   # The pods prefer different machines, unless this has a podAntiAffinity of its own.
   affinity: {}
@@ -63,6 +66,7 @@ node:
 router:
   replicas: 2
   # Scales the routers by their CPU use, from `replicas` up to maxReplicas. Needs the metrics server.
+  # Turning it on keeps the running routers, except with `helm template`, where they can drop to one until the autoscaler restores the minimum.
   autoscaling:
     enabled: false
     maxReplicas: 10
@@ -97,6 +101,7 @@ jobs:
 
 # Environment variables of nodes and routers (docs/reference/settings.md). A change of the cache's, such as CACHE_MAX_MEMORY, takes effect
 # unless `config` below or the API has set that field. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
+# For a proxy or private CAs, set HTTPS_PROXY, NO_PROXY and SSL_CERT_FILE, and mount that file in both nodes and routers.
 # Values are strings: quote them, or use --set-string.
 settings:
   CACHE_MAX_MEMORY: "700000000"
@@ -159,7 +164,8 @@ internalTls:
   # The names of existing Secrets with `tls.crt`, `tls.key` and `ca.crt`.
   nodeSecret: ""
   routerSecret: ""
-  # An existing ConfigMap or Secret, and its entry with the CA certificates to trust in place of each `ca.crt` above.
+  # An existing ConfigMap or Secret, and its entry with the CA certificates to trust in place of each `ca.crt` above. While you replace
+  # the CA, all pods must trust both CAs, but cert-manager writes only the issuing one to `ca.crt`. trust-manager can maintain such a bundle.
   trustBundle:
     configMap: ""
     secret: ""
@@ -174,6 +180,8 @@ networkPolicy:
   # Namespaces that may read metrics, by label; empty: the namespace `monitoring`.
   monitoring: {}
 
+# Allows only one node to be down, and a node's pod is ready only when it holds all its replicas again. A rollout ignores the budget, and can
+# stop a pod while another is not ready. If the cluster needs the stopping node, it keeps serving for up to 40 s, or 20 s with RINGHOLD_PERSIST.
 podDisruptionBudget:
   enabled: true
 
