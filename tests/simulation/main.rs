@@ -182,8 +182,7 @@ fn transactions_are_serializable_through_drains_joins_and_restarts() {
     all_serve(runner::PLANNED);
 }
 
-/// Under any faults, each key is linearizable and no key stays held. A transaction is applied partially only if its
-/// outcome was reported as unknown.
+/// Under any faults, transactions are all or nothing and serializable, and no key stays held.
 #[test]
 fn transactions_under_faults_are_whole_and_serializable() {
     all_serve(runner::TRANSACTIONS);
