@@ -23,7 +23,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholdrouterdown
           summary: A router is down
-          description: "{{ $labels.instance }} does not answer. The other routers serve everything."
+          description: "{{ $labels.instance }} does not respond. Any other router can serve its clients."
 
       - alert: RingholdNoLeader
         expr: (max(ringhold_raft_is_leader) or vector(0)) < 1
@@ -32,7 +32,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholdnoleader
           summary: The cluster has no leader
-          description: The majority of the voters is gone. Nodes stop serving when their leases end.
+          description: A majority of the voters is down or unreachable. Nodes stop serving when their leases expire.
 
       - alert: RingholdRangesUnderReplicated
         # The replicas of a dead node have a quarter of an hour to be rebuilt.
@@ -43,7 +43,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/operate/runbook.md#ringholdrangesunderreplicated
-          summary: Ranges have fewer copies than wanted
+          summary: Ranges are under-replicated
           description: "{{ $value }} ranges may lose items, or refuse writes, if another node is lost."
 
       - alert: RingholdRangesLost
@@ -51,8 +51,8 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook: docs/operate/runbook.md#ringholdrangeslost
-          summary: Ranges lost all their copies and restarted empty
-          description: Their items are gone. Expected only after a restart of all nodes.
+          summary: Ranges lost all their replicas and were reset to empty
+          description: Their items are gone. This is expected only after a restart of all nodes.
 
       - alert: RingholdBackendDown
         expr: max by (backend) (ringhold_backend_breaker_open unless ringhold_backend_needed == 0) > 0
@@ -60,8 +60,8 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook: docs/operate/runbook.md#ringholdbackenddown
-          summary: A backend does not answer
-          description: "At least one node skips {{ $labels.backend }} for now. Items there can be neither read nor written; everything else works."
+          summary: A backend does not respond
+          description: "The circuit breaker for {{ $labels.backend }} is open on at least one node. Items there can be neither read nor written; everything else works."
 
       - alert: RingholdBackendRefusesWrites
         expr: max by (backend) (ringhold_backend_refuses_writes unless ringhold_backend_needed == 0) > 0
@@ -70,7 +70,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholdbackendrefuseswrites
           summary: A backend refuses writes
-          description: "{{ $labels.backend }} is full, read-only or locked. `ringhold doctor` with an admin key shows the server's reason."
+          description: "{{ $labels.backend }} is full, read-only or locked. `ringhold doctor` with an admin API key shows the server's reason."
 
       - alert: RingholdWriteBehindLag
         # The label of items in memory is "memory", whichever backend stores them.
@@ -81,8 +81,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/operate/runbook.md#ringholdwritebehindlag
-          summary: A backend is behind
-          description: "{{ $labels.backend }} has lacked an item for {{ $value | humanizeDuration }}. Nodes keep up to CACHE_WRITE_BEHIND_MAX of them; see `ringhold write-behind status`."
+          summary: Write-behind is lagging
+          description: "The oldest pending write of {{ $labels.backend }} has waited for {{ $value | humanizeDuration }}. Each node queues up to CACHE_WRITE_BEHIND_MAX writes; see `ringhold write-behind status`."
 
       - alert: RingholdCertificateEnds
         expr: >-
@@ -94,7 +94,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholdcertificateends
           summary: A certificate expires soon
-          description: "{{ $labels.certificate }}, used by {{ $labels.instance }}. A new one is loaded without a restart."
+          description: "Renew {{ $labels.certificate }}, which {{ $labels.instance }} uses. The new one is loaded without a restart."
 
       - alert: RingholdDiskNearlyFull
         expr: >-
@@ -106,7 +106,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholddisknearlyfull
           summary: A node's disk is nearly full
-          description: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left or few inodes, and refuses stored items below 8 MiB or 128 inodes."
+          description: "{{ $labels.instance }} has {{ $value | humanize1024 }}B free, or is low on inodes. Below 8 MiB or 128 inodes, it refuses to store items on disk."
 
       - alert: RingholdMemoryNearLimit
         expr: >-
@@ -129,8 +129,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/operate/runbook.md#ringholdoverloaded
-          summary: Operations are refused under overload
-          description: "{{ $labels.instance }} refuses {{ $value | humanize }} operations per second. The limit is {{ $labels.limit }}."
+          summary: A node or router is shedding load
+          description: "{{ $labels.instance }} sheds {{ $value | humanize }} operations per second. The bottleneck is {{ $labels.limit }}."
 
       - alert: RingholdRequestsFail
         expr: >-
@@ -142,7 +142,7 @@ groups:
         annotations:
           runbook: docs/operate/runbook.md#ringholdrequestsfail
           summary: More than 1 % of requests fail
-          description: "{{ $value | humanizePercentage }} of requests are answered 5xx; their code says why."
+          description: "{{ $value | humanizePercentage }} of requests fail with a 5xx status. The error code in the responses says why."
 
       - alert: RingholdRedisCommandsFail
         expr: >-
@@ -153,5 +153,5 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook: docs/operate/runbook.md#ringholdrediscommandsfail
-          summary: More than 10 % of the commands of Redis clients fail
-          description: "{{ $value | humanizePercentage }} are answered by an error: the cluster cannot serve them, or an application sends wrong ones."
+          summary: More than 10 % of Redis commands fail
+          description: "{{ $value | humanizePercentage }} of commands return an error. Either the cluster cannot serve them, or an application sends invalid ones."

@@ -185,7 +185,7 @@ def the_adviser_draws_its_predictions(page: Page, api: Api) -> None:
     api.open(page, "usage")
     page.wait_text("More memory would not help", "#advice")
     assert page.texts("#advice .plot .x") == ["25,000", "50,000", "100,000", "200,000", "400,000"]
-    assert page.texts("#advice td code") == ["lru", "lfu", "s3fifo", "w_tinylfu", "gdsf"] and page.texts("#advice .badge") == ["in force"]
+    assert page.texts("#advice td code") == ["lru", "lfu", "s3fifo", "w_tinylfu", "gdsf"] and page.texts("#advice .badge") == ["active"]
     page.hover("#advice .plot", 0.99)
     page.wait_texts("#advice .tip b", ["100%"])
 

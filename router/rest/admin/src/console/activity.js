@@ -86,7 +86,7 @@ function loadCards(top, chosen) {
   const nodeCpu = nodes.reduce((/** @type {number} */ sum, /** @type {any} */ one) => sum + one.cpu_percent, 0);
   return [
     headline([
-      { name: 'Requests', value: `${rate(total.requests_per_second)}/s`, about: 'of both protocols' },
+      { name: 'Requests', value: `${rate(total.requests_per_second)}/s`, about: 'REST and Redis' },
       { name: 'Errors', value: `${rate(total.errors_per_second)}/s`, tone: total.errors_per_second > 0 && 'warning' },
       { name: 'Received', value: perSecond(total.received_bytes_per_second) },
       { name: 'Sent', value: perSecond(total.sent_bytes_per_second) },
@@ -133,7 +133,7 @@ function slowLogCard(log, reload) {
   const about = slow === null ? 'It is turned off' : `The newest requests that took ${millis(slow)} or longer${sizes}`;
   const columns = ['Time', 'Caller', 'Command', 'Key', ...['Received', 'Sent', 'Duration'].map(numeric)];
   return card(
-    { title: 'Slow log', about, tools: rows.length > 0 && button('Empty the log', () => attempt(clear)) },
+    { title: 'Slow log', about, tools: rows.length > 0 && button('Clear the log', () => attempt(clear)) },
     gapNotes(log),
     rows.length ? table('Slow log', columns, rows, { class: 'stacks' }) : emptyState('No slow or large requests'),
   );

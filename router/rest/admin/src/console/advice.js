@@ -45,9 +45,9 @@ function sizeChart({ sizes, binding_limit: limit }) {
 /** @param {{policies: any[], policy_in_force: string}} response */
 function policyBars({ policies, policy_in_force: inForce }) {
   const rows = policies.map(({ strategy, hit_rate: hitRate }) => [
-    [h('code', {}, strategy), ' ', strategy === inForce && badge('in force')],
+    [h('code', {}, strategy), ' ', strategy === inForce && badge('active')],
     gauge(percent(hitRate), hitRate, 100),
   ]);
   const title = 'Hit rate by policy';
-  return card({ title, about: 'At the present size' }, table(title, ['Policy', gauges('Hit rate')], rows));
+  return card({ title, about: 'At the current size' }, table(title, ['Policy', gauges('Hit rate')], rows));
 }

@@ -115,13 +115,13 @@ function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, 
     ...awaited.map((/** @type {number} */ id) => ({
       severity: 'warning',
       title: `Node ${id} may have saved its ranges`,
-      detail: 'After a clean stop, they wait up to an hour for it. Removing the node ends the wait.',
+      detail: 'After a clean stop, its ranges wait up to an hour for it. Removing the node ends the wait.',
     })),
     ...starting.map((/** @type {number} */ id) => ({
       severity: 'warning',
-      title: `Node ${id} is running, but does not serve`,
+      title: `Node ${id} is running, but not serving requests`,
       detail:
-        'It may be starting, waiting for a late node, or set aside for its disk. If that lasts, run ringhold doctor.',
+        'It may be starting, waiting for another node, or quarantined for a disk fault. If that lasts, run ringhold doctor.',
     })),
     ...cutOff.map((/** @type {number} */ id) => ({
       severity: 'critical',
@@ -137,7 +137,7 @@ function clusterAlerts({ ranges, nodes, settings, transfers, plan, maintenance, 
     },
     ...refused.map((/** @type {{address: string}} */ { address }) => ({
       severity: 'critical',
-      title: 'A node runs too old a release',
+      title: 'A node runs an outdated release',
       detail: `The node at ${address} is below the cluster's feature level. Start it with the newer release.`,
     })),
     maintenance?.enabled && {

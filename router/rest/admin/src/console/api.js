@@ -244,7 +244,7 @@ function refusal(answer, text) {
   const faults = Array.isArray(told.detail) ? told.detail : [];
   let message = faults.length
     ? faults.map((fault) => `${fault.loc.slice(1).join('.')}: ${fault.msg}`).join('; ')
-    : String(told.detail || `The answer was ${answer.status} ${answer.statusText}`);
+    : String(told.detail || `The router responded with ${answer.status} ${answer.statusText}`);
   if (told.code === UNKNOWN_CALL) {
     message = 'This router runs an older release. If an upgrade is under way, try again in a moment';
   }

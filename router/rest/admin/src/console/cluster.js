@@ -205,7 +205,7 @@ function zoneSurvival({ zones, nodes }) {
       ],
     ];
   });
-  const columns = ['Zone', numeric('Nodes'), numeric('Voters'), 'The cluster without it'];
+  const columns = ['Zone', numeric('Nodes'), numeric('Voters'), 'If the zone fails'];
   return card(
     { title: 'Zones', about: 'What would happen if a whole zone failed now', id: 'zones' },
     table('Zones', columns, rows, { class: 'stacks' }),
@@ -295,7 +295,7 @@ function rebalancing({ transfers, settings, plan, ranges }) {
     left > 0 && control('Cancel moves', 'cancel'),
     settings.moves_paused ? control('Resume rebalancing', 'resume') : control('Pause rebalancing', 'pause'),
   ];
-  const columns = ['Receiver', numeric('Ranges in flight'), gauges('Progress'), numeric('Speed')];
+  const columns = ['Target node', numeric('Ranges in flight'), gauges('Progress'), numeric('Speed')];
   return card(
     { title: 'Rebalancing', about: [settings.moves_paused && [badge('paused', 'warning'), ' '], summary], tools },
     rows.length > 0 && table('Running transfers', columns, rows, { class: 'stacks' }),

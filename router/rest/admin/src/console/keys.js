@@ -85,7 +85,7 @@ export async function keysScreen(main, parameters, signal) {
   if (seesSpace()) showKeys();
   else {
     const patterns = session.who?.key_patterns;
-    const reason = patterns ? `grants access only to keys that match ${patterns.join(', ')}` : 'lacks the scope read';
+    const reason = patterns ? `grants access only to keys that match ${patterns.join(', ')}` : 'lacks the read scope';
     show(found, emptyState('Enter a whole key to open it', `Your API key ${reason}, so it cannot list keys.`));
   }
   if (key !== undefined) await attempt(() => openItem(panel, key, signal, onchange));
