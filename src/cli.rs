@@ -207,12 +207,25 @@ pub(crate) enum Command {
     /// Save the configuration, namespaces, quotas, API keys and all items to a file
     Backup(BackupArgs),
     /// Load a backup into a running cluster
+    ///
+    /// A restore deletes nothing. The backup's configuration, quotas, reservations and cluster settings replace the
+    /// cluster's, and a field that was inherited in the backup is inherited again. Quotas apply only after the items
+    /// are loaded. API keys that the cluster has stay unchanged. Others are added, unless it has revoked them or
+    /// authentication is off.
+    ///
+    /// There are some exceptions. Encryption is never turned off, and `moves_paused` stays. `default_ttl` is lowered
+    /// to `CACHE_MAX_TTL`, and `min_in_sync` to the number of nodes. The cluster keeps a higher `max_items` or
+    /// `max_memory` if it has items that count against it, or if the restored items would fill more than 90 % of the
+    /// backup's limit. A namespace without a configuration of its own in the backup keeps its limits.
+    ///
+    /// The exit code is 1 if an item was rejected, such as a value above `CACHE_MAX_VALUE_SIZE`, which `--dry-run`
+    /// detects too. Without `--allow-eviction`, it is also 1 if an item was evicted in any namespace.
     Restore(RestoreBackupArgs),
     /// Count the items that need each encryption key, in all namespaces and backends
     EncryptionKeys(EncryptionKeysArgs),
     /// Copy the keys of a running Redis or Valkey, with their TTLs
     Migrate(MigrateArgs),
-    /// Write the items of one namespace and backend to a file or to standard output; `backup` saves everything
+    /// Write the items of one namespace to a file or to standard output; `backup` saves everything
     Export(ExportArgs),
     /// Load an export, other JSON that holds items or keys and values, or the rows of a table in CSV or JSON
     Import(ImportArgs),

@@ -27,7 +27,8 @@ pub(crate) struct BackupArgs {
 pub(crate) struct RestoreBackupArgs {
     /// File that `ringhold backup` wrote; a folder stands for the newest backup in it
     pub(crate) path: PathBuf,
-    /// How to handle keys that already exist. Without it, a cluster that holds items is refused
+    /// How to handle keys that already exist. Without it, a cluster that holds items is refused. Items that another
+    /// cluster wrote to a backend server are overwritten even with `skip`
     #[arg(long, value_enum)]
     pub(crate) on_conflict: Option<Conflict>,
     /// Restore even if not all items and reservations fit
