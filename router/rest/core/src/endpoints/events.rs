@@ -45,8 +45,11 @@ const EXAMPLE: &str = "event: ready\nid: 8cGv2gUJAQEDBA\ndata: {}\n\nevent: set\
     data: {\"kind\":\"set\",\"key\":\"user:1\",\"event\":\"set\",\"version\":\"9-1\",\"backend\":\"memory\"}\n\n";
 
 pub(super) fn definitions() -> [Endpoint; 1] {
-    let about = "An endless stream of server-sent events, without values. After `ready`, every change is reported at least once, in order for \
-                 each key, until a `reset` says that events may have been lost.";
+    let about = "An endless stream of server-sent events, without values. After `ready`, every change is reported at \
+        least once, in order for each key, until a `reset` says that events may have been lost. A change of a key \
+        has its `kind`, `key` and `backend`, Redis' name for it as `event`, and for `set` the new `version`. A hash \
+        expires with its last field, and the expiry of any other field is a `set`. Removing a namespace is a `clear` \
+        for each backend. Ids are opaque, and shorter than 1 KiB.";
     let content = text_content(
         "The events `ready`, `set`, `delete`, `expire`, `evict`, `clear`, `reset` and `heartbeat`.",
         Some(EXAMPLE.into()),

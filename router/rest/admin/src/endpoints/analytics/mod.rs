@@ -43,9 +43,9 @@ const PATTERN: &str = "Include only the keys that match this glob.";
 pub(super) fn definitions() -> [Endpoint; 9] {
     let permission = Permission::Granted(Scope::Read, Reach::Namespace);
     let (errors, survey_errors) = (&[422, 500, 503, 504], &[4093, 422, 500, 503, 504]);
-    let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an upper one. Keys that \
-        no longer exist are not shown, and a clear resets the counts. If a range has a new primary, the counts of the previous one \
-        are missing.";
+    let hot = "The counts come from a sketch of bounded size: `count` is a lower bound, and `count` + `error` an \
+        upper one. They include misses and refused writes, so a listed key need not exist. A clear resets the counts, \
+        and a node's counts end with its process.";
     let patterns = "Usage by key prefix and by minute of the last hour, and the causes of evictions. Each operation is counted once, by \
         the node that served it, until that node restarts. Each shard of a node tracks 64 prefixes; the rest is in \
         `other_prefixes`.";

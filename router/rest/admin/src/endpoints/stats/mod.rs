@@ -39,7 +39,9 @@ use super::{
 
 pub(super) fn definitions() -> [Endpoint; 1] {
     let about = "Returns the statistics of each node and their totals. Counters and latency histograms are summed \
-        over the nodes, and rates and percentiles are computed from the sums.";
+        over the nodes, and rates and percentiles are computed from the sums. A node that does not respond is left \
+        out, and a total limit is 0 if any node has none. A range that changes its primary just then counts twice or \
+        not at all.";
     let endpoint = EndpointBuilder::new(
         Method::GET,
         "/api/cache/stats",

@@ -41,7 +41,9 @@ pub(super) fn definitions() -> [Endpoint; 2] {
                 "clear",
                 "keys",
                 "Delete items",
-                "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace.",
+                "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace. A \
+                 removal by pattern goes on if the client disconnects or loses its credential. After a failover, \
+                 `deleted_count` may be too low.",
             )
             .in_namespace()
             .pattern_param("Include only the keys that match this glob.")
@@ -52,7 +54,8 @@ pub(super) fn definitions() -> [Endpoint; 2] {
                 "invalidate",
                 "keys",
                 "Delete items by tag or pattern",
-                "Deletes the items that match the pattern or have any of the tags.",
+                "Deletes the items that match the pattern or have any of the tags. The removal goes on if the client \
+                 disconnects or loses its credential. After a failover, `deleted_count` may be too low.",
             )
             .in_namespace()
             .required_body(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))

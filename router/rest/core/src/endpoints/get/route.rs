@@ -32,7 +32,8 @@ pub(in crate::endpoints) const LEASE: &str = "Stampede protection: the seconds t
     first caller to miss gets a `token`. A `set` with that token as `if_version` succeeds only while the lease lasts and nobody \
     else has written, deleted, cleared or invalidated the key. Needs the scope `write`.";
 const WAIT: &str = "With `lease`, the milliseconds to wait for the item if another caller is loading it.";
-pub(in crate::endpoints) const EARLY: &str = "With `lease`, if the item has fewer seconds left than this, one caller gets a token with it, to reload it before it expires.";
+pub(in crate::endpoints) const EARLY: &str = "With `lease`, if the item has fewer seconds left than this, one read in \
+    ten tries to get a token with it, to reload it before it expires.";
 pub(in crate::endpoints) const STALE: &str =
     "Also return an expired item while its `stale_ttl` lasts. It is marked as `stale`.";
 

@@ -17,9 +17,10 @@ const KEY: &str = "The cache key, percent-encoded. It may contain `/`.";
 const READING: &str = "Sorted sets are ordered by score and lists by index; hashes and sets have no order. A missing key has no members. \
     A member that stays in a hash or set is returned exactly once. Sorted sets and lists are paged by position, so changes between two \
     pages can repeat or skip members.";
-const CHANGING: &str = "Applies the changes in order, isolated from other requests, and all of them or none. The first member creates the \
-    structure, and removing the last one deletes the key. `increment` and `pop` also need the scope `read`. Where structures cannot be \
-    stored, because a backend keeps the namespace's items, the request is refused with 422.";
+const CHANGING: &str = "Applies the changes in order, isolated from other requests, and all of them or none. That \
+    also holds after a 503 with `outcome: unknown`. The first member creates the structure, and removing the last one \
+    deletes the key. `set` removes the TTL of a hash field, and `increment` keeps it. `increment` and `pop` also need \
+    the scope `read`. A request may have up to CACHE_MAX_BATCH_SIZE changes.";
 
 pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 2] {
     let members = json!([{"member": "bob", "score": 7}, {"member": "ann", "score": 12.5}]);

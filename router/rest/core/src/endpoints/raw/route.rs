@@ -29,10 +29,12 @@ type Builder = EndpointBuilder<Response, Raw>;
 
 const READ: Permission = Permission::Granted(Scope::Read, Reach::Keys);
 const WRITE: Permission = Permission::Granted(Scope::Write, Reach::Keys);
-const STORING: &str = "Stores the body byte for byte, and replaces the whole item. Any `Content-Type` is accepted, and is \
-    kept as `metadata.content_type`.";
+const STORING: &str = "Stores the body byte for byte, and replaces the whole item. Any `Content-Type` of up to 256 \
+    bytes is accepted, and is kept as `metadata.content_type`.";
 const READING: &str = "Returns the bytes that `GET` on the Redis port returns. The `Content-Type` is that of \
-    `metadata.content_type`, but JavaScript is served as `text/plain`. `Range` is ignored.";
+    `metadata.content_type`, but JavaScript is served as `text/plain`. Without one, bytes are served as \
+    `application/octet-stream`, a JSON string as `text/plain`, and other JSON as `application/json`. `Range` is \
+    ignored.";
 
 pub(in crate::endpoints) fn definitions(limits: &Limits) -> [Endpoint; 4] {
     let get = Builder::unparsed(Method::GET, ROUTE, READ, read).about("getRaw", "raw", "Read bytes", READING);

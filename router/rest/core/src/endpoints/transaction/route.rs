@@ -18,7 +18,10 @@ use crate::{
 const ERRORS: &[u16] = &[400, 403, 408, 4096, 413, 415, 422, 500, 503, 504, 507];
 const ABOUT: &str = "Runs the operations in order, isolated from all other requests, and applies all of them or none. \
     That also holds after a 503 with `outcome: unknown`. All keys must be in one backend. `get` needs the scope \
-    `read`, `set` and `delete` need `write`, and `incr` needs both.";
+    `read`, `set` and `delete` need `write`, and `incr` needs both. The token of a lease does not work as \
+    `if_version`. A write that a later operation replaces, or that the nodes complete after a failure, reports the \
+    version `0-0`, which matches no item. A transaction runs to its end even if the client disconnects. It counts as \
+    one request for rate limits, and each operation counts against `max_operations_per_second`.";
 
 pub(in crate::endpoints) fn definition() -> Endpoint {
     // The scopes depend on the body, so the handler checks them.
