@@ -14,10 +14,20 @@ import { markOf } from './variants.js';
 import { warnOnce } from './warnings.js';
 
 export interface ClientOptions {
-  /** An API key, a JSON Web Token, or a function that returns the current one before each request. */
+  /**
+   * An API key, a JSON Web Token, or a function that returns the current one before each request.
+   *
+   * The function may be async. It should cache its token. After a 401, the request is sent once more if the function
+   * returns another token. If the function fails, the error is an `UnavailableError` with the code `no_token`, which
+   * counts as an outage.
+   */
   apiKey?: ApiKey;
   namespace?: string;
-  /** The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for. */
+  /**
+   * The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for.
+   *
+   * For `invalidate`, `warmFrom` and `export`, it limits only the time without progress.
+   */
   timeout?: number;
   /** How often all routers are tried again, 2 by default. */
   retries?: number;
@@ -25,7 +35,13 @@ export interface ClientOptions {
   localCache?: LocalCacheOptions;
   /** Gets warnings, the errors that no caller sees, such as a failed background refresh, and the first of an outage. The default is `console.warn`. */
   onError?: (error: unknown) => void;
-  /** Which concurrent calls share a request. The default is `reads`, or `none` with `fetch`, which might treat callers differently. */
+  /**
+   * Which concurrent calls share a request. The default is `reads`, or `none` with `fetch`, which might treat callers
+   * differently.
+   *
+   * `all` also combines each `set` without a condition, so one slow node delays all writes of a batch. A batch counts
+   * once against a rate limit, and the access log does not name its keys.
+   */
   combine?: Combine;
   /** Sends the requests. The default is `node:http` in Node.js, and the global `fetch` elsewhere. */
   fetch?: typeof fetch;
@@ -86,8 +102,11 @@ export class Client extends Loading {
   }
 
   /**
-   * Wraps a function or a method so that its results are cached with `getOrLoad`. Releases that differ in the function's source text or
-   * in its serializer keep their results side by side.
+   * Wraps a function or a method so that its results are cached with `getOrLoad`. Releases that differ in the
+   * function's source text or in its serializer keep their results side by side.
+   *
+   * The first variant is stored under the key, and is what a plain `get` returns. The others cost a second read, and
+   * are served only while the first exists. For a method, the loader, `key` and `tags` get the object as `this`.
    */
   cached<A extends unknown[], T, This = unknown>(
     loader: (this: This, ...args: A) => T | Promise<T>,

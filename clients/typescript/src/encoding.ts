@@ -3,7 +3,11 @@
 import { checkJson } from './json.js';
 import { node } from './node.js';
 
-/** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
+/**
+ * A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise.
+ *
+ * The keys `.` and `..` are refused, because `fetch` cannot put them into a URL.
+ */
 export type Key = string | Uint8Array;
 
 export const BACKENDS = ['memory', 'redis', 'memcached', 'database', 'file'] as const;

@@ -15,7 +15,11 @@ export interface ErrorBody {
 /** A request has failed. */
 export class RingholdError extends Error {
   override name = 'RingholdError';
-  /** The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `apiKey` has failed. */
+  /**
+   * The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `apiKey` has failed.
+   *
+   * It is `http_error` if a proxy has responded in place of the router.
+   */
   readonly code: string;
   /** `unknown` if a write may have been applied, and `not_applied` if it is safe to repeat. */
   outcome?: 'not_applied' | 'unknown';

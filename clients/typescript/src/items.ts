@@ -103,7 +103,13 @@ export class Items {
     return decodeItem(await this.reader.readRemote(encodeKey(key), { fields: ITEM_FIELDS, backend }));
   }
 
-  /** Stores a Uint8Array or a JSON value, and returns its version. */
+  /**
+   * Stores a Uint8Array or a JSON value, and returns its version.
+   *
+   * An object with `toJSON` becomes what that returns, an instance becomes its public properties, and a property that
+   * is undefined is left out. What JSON would empty or lose is a `TypeError`, such as a Map, a Set, a promise, an
+   * error, nested bytes, a function, a BigInt or NaN.
+   */
   async set(key: Key, value: unknown, options: ItemOptions & Conditions = {}): Promise<string> {
     const body = { ...encodeItem(encodeKey(key), value, options), ...encodeConditions(options) };
     const isPlain = !options.ifAbsent && options.ifVersion === undefined;
@@ -127,7 +133,11 @@ export class Items {
     return (await this.post<Result>('touch', key, { ttl, backend })).found;
   }
 
-  /** Adds to a counter that starts at 0, and returns the sum. */
+  /**
+   * Adds to a counter that starts at 0, and returns the sum.
+   *
+   * If the sum is beyond 2^53, it throws a `RangeError` after the write.
+   */
   async incr(key: Key, by = 1, options: CounterOptions = {}): Promise<number> {
     return exactSum((await this.post<Result>('incr', key, encodeIncrement(by, options))).value);
   }
@@ -201,7 +211,11 @@ export class Items {
     return (await inParts(possible, send, TAGS_MAX)).reduce((sum, count) => sum + count);
   }
 
-  /** Deletes the namespace's items, or those that match the glob, and returns about how many there were. */
+  /**
+   * Deletes the namespace's items, or those that match the glob, and returns about how many there were.
+   *
+   * To delete all items, leave `pattern` out. A `pattern` that is null or undefined is a `TypeError`.
+   */
   async clear({ pattern, backend }: KeySelection = {}): Promise<number> {
     return this.#deleteAll('clear', undefined, { pattern, backend });
   }

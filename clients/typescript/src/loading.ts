@@ -94,11 +94,16 @@ export class Loading extends Transfer {
   protected readonly background = new Set<Promise<void>>();
 
   /**
-   * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
+   * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to
+   * `lease` seconds.
    *
-   * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background. If the cache is
-   * down, the loader's result is returned. A Uint8Array or a JSON value is cached, also with dates in it. Other
-   * results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
+   * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background.
+   * If the cache is down, the loader's result is returned. A Uint8Array or a JSON value is cached, also with dates in
+   * it. Other results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned
+   * uncached, with one warning.
+   *
+   * Properties that are undefined, objects without a prototype and a `Buffer` as the whole result are restored too. A
+   * loader that asks for its own key runs the inner call without the cache, if the runtime has `node:async_hooks`.
    */
   async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
     let load = new Load(this.transport.keyspace, key, loader, options, this.transport.warn);

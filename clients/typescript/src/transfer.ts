@@ -73,8 +73,10 @@ interface Progress {
 
 export class Transfer extends Management {
   /**
-   * Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail or do not fit. Without `tags`, an item that
-   * exists keeps its own.
+   * Stores JSON values ahead of their first use. Throws a `BatchError` if some keys fail or do not fit. Without `tags`,
+   * an item that exists keeps its own.
+   *
+   * Keeping the tags costs a read, and needs the scope `read`.
    */
   async warm(values: Pairs<unknown>, { ttl, tags, backend }: WarmOptions = {}): Promise<WarmResult> {
     const byName = new Map(pairs(values).map(([key, value]) => [encodeKey(key), { key, value }]));

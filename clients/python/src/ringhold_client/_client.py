@@ -40,17 +40,32 @@ class Options(TypedDict, total=False):
     """The keyword arguments of both clients."""
 
     api_key: ApiKey | None
-    """An API key, a JSON Web Token, or a function that returns the current one before each request. With `AsyncClient`, it may be async."""
+    """An API key, a JSON Web Token, or a function that returns the current one before each request. With `AsyncClient`, it may be async.
+
+    The function should cache its token. After a 401, the request is sent once more if the function returns another token. If the
+    function fails, the error is an `UnavailableError` with the code `no_token`, which counts as an outage.
+    """
     namespace: str | None
     timeout: float
-    """The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for."""
+    """The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for.
+
+    Connecting may take at most 2 of them. For `invalidate`, `warm_from` and `export`, it limits only the time without progress.
+    """
     retries: int
     """How often all routers are tried again, 2 by default."""
     local_cache: LocalCache | None
     combine: Combine
-    """Which concurrent calls of an `AsyncClient` share a request. The default is `reads`, unless `http_options` can alter requests."""
+    """Which concurrent calls of an `AsyncClient` share a request. The default is `reads`, unless `http_options` can alter requests.
+
+    Those are `auth`, `event_hooks`, `transport` and `mounts`. `all` also combines each `set` without a condition, so one slow node
+    delays all writes of a batch. A batch counts once against a rate limit, and the access log does not name its keys.
+    """
     http_options: Mapping[str, Any]
-    """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time."""
+    """Arguments for an httpx client, such as `verify` or `limits`. With them, requests go through httpx, which costs more CPU time.
+
+    httpx is also used if a URL has a user name, or if a variable such as `HTTPS_PROXY` applies to a router. `NO_PROXY` takes names,
+    addresses and ranges such as `10.0.0.0/8`; a range applies only to a URL with an IP address.
+    """
 
 
 class _Core(Structures, Raw, Loading, Management, Transfer):
@@ -206,6 +221,9 @@ class Client:
         For `stale_ttl` seconds after the value has expired, callers still get it while a background thread refreshes it. If the cache is
         down, the loader's result is returned. Bytes and JSON values are cached, also with dates, tuples and integer keys in them. Other
         results need a `serializer`. A result whose type, size, key or tags cannot be stored is returned uncached, with one warning.
+
+        A time zone must be a fixed offset or a `ZoneInfo`. A loader that asks for its own key runs the inner call without the cache.
+        Calls with different serializers keep their results side by side.
         """
         check("get_or_load", locals().items())
         value: T = self._load(key, loader, Settings(ttl, stale_ttl, lease, _codec(serializer), backend, strategy, metadata), tag_list(tags))
@@ -240,6 +258,16 @@ class Client:
         The default key is the function's full name and a hash of its object and arguments. `key`, and `tags` if it is a function, are
         called with the function's arguments. Dataclasses and Pydantic models are restored from the return annotation. Releases
         that differ in the function's code, result type or serializer keep their results side by side.
+
+        The function's code includes the definitions in its file that it uses. The first variant is stored under the key, and is what a
+        plain `get` returns. The others cost a second read, and are served only while the first exists. Default keys stay the same in
+        later releases of this package.
+
+        A return annotation may also name named tuples, enums, sets, `Counter`, `OrderedDict`, nested bytes, decimals, paths and UUIDs.
+        Instances of subclasses of the named types are not cached.
+
+        For a method, `key` and `tags` get the object first. Without `key`, a result is not shared with other processes if it depends on
+        an identity: that of an object without a key, as in `cached(ttl=60)(repository.find)`, or of a function that shares its name.
         """
         storage = {"backend": backend, "strategy": strategy, "metadata": metadata}
         return decorator(self, False, key, tags, serializer, ttl=ttl, stale_ttl=stale_ttl, lease=lease, **storage)

@@ -31,7 +31,14 @@ class Cached(Protocol[P, R_co, D_co]):
     def __get__(self, instance: object, owner: type | None = None) -> Any: ...
 
     def key(self, *args: P.args, **kwargs: P.kwargs) -> Key:
-        """Returns the cache key for these arguments. With it, `get` and `set` read and write the result of this call."""
+        """Returns the cache key for these arguments. With it, `get` and `set` read and write the result of this call.
+
+        The key is a string that also carries the call's variant, which `str(key)` drops. `delete` reaches all variants, unless it has
+        `if_version`. `get_many` leaves out a key that it gets for two variants, and a transaction reads only the first variant.
+
+        A call is not served what `set` has stored if its results need a serializer or name a model. If its variant depends on an
+        object, it also ignores what a batch has stored. After a write, other variants may have to load again.
+        """
 
     def invalidate(self, *args: P.args, **kwargs: P.kwargs) -> D_co:
         """Deletes the cached result for these arguments."""

@@ -10,7 +10,10 @@ class RingholdError(Exception):
     """A request has failed."""
 
     code: str = "unknown"
-    """The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `api_key` has failed."""
+    """The API's error code, `unreachable` if no response arrived, or `no_token` if the function in `api_key` has failed.
+
+    It is `http_error` if a proxy has responded in place of the router.
+    """
     status: int | None = None
     """The HTTP status, if the whole request has failed with one."""
     outcome: str | None = None

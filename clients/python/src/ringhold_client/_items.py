@@ -98,6 +98,10 @@ class Items:
         """Stores bytes or a JSON value, and returns its version. Raises `ConflictError` if a condition does not hold.
 
         `ttl` is in seconds. None means the cluster's default, and 0 means that the item never expires.
+
+        Tuples become lists, and the keys of a dictionary become text. Sets, dates, other objects, nested bytes and keys that become the
+        same text raise `TypeError`, and NaN and infinity raise `ValueError`. `tags` are added to those in `metadata`, whose names that
+        start with `ringhold_` belong to the client.
         """
         item, variant = encode_value(value) | item_options(ttl, stale_ttl, tags, backend, strategy, metadata), variant_of(key)
         # Variants that differ only in their code or a connection are probably all outdated, so the write takes the place of them all.
@@ -220,7 +224,10 @@ class Items:
         return sum(await in_parts(possible, send, TAGS_MAX))
 
     async def clear(self, *, pattern: str = _EVERYTHING, backend: Backend | None = None) -> int:
-        """Deletes the namespace's items, or those that match the glob, and returns about how many there were."""
+        """Deletes the namespace's items, or those that match the glob, and returns about how many there were.
+
+        To delete all items, leave `pattern` out. None raises `TypeError`.
+        """
         if pattern is None:
             raise TypeError("the argument pattern of clear must be a str, not None; to delete all items, leave it out")
         return await self._delete_all("clear", None, **given(pattern=None if pattern is _EVERYTHING else pattern, backend=backend))

@@ -60,7 +60,7 @@ class Transfer(Items):
     ) -> WarmResult:
         """Stores JSON values ahead of their first use. Raises `BatchError` if some keys fail or do not fit.
 
-        Without `tags`, an item that exists keeps its own.
+        Without `tags`, an item that exists keeps its own, which costs a read and needs the scope `read`.
         """
         keys, given_tags = {encode_key(key): key for key in values}, tag_list(tags)
         if any("data_type" in encode_value(value) for value in values.values()):
