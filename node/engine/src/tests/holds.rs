@@ -278,7 +278,7 @@ fn a_fence_waits_for_the_holds_in_every_backend() {
         Action::Transact { n: rig.next(), transaction: 1, acquires: true, step: read },
     ] {
         let request = PointRequest { backend: Backend::File, ..rig.request(rig.op("page", action), false, 0) };
-        let outcomes = rig.engine.execute_steps(&request, Execution::after_wait(None, 0), &[], rig.now).outcomes;
+        let outcomes = rig.engine.execute_steps(&request, Execution::default(), &[], rig.now).outcomes;
         assert!(matches!(outcomes[..], [Outcome::Stored { .. } | Outcome::Hit(_)]), "{outcomes:?}");
     }
     let request = FenceRequest {
