@@ -6,19 +6,23 @@ import { createRequire } from 'node:module';
 import { createInterface } from 'node:readline';
 import { Client } from 'ringhold-client';
 
+/** @typedef {Record<string, (...args: any[]) => Promise<any>>} Calls */
+
 const BATCH = 100;
 const products = Object.entries(JSON.parse(readFileSync('products.json', 'utf8')));
 const keys = products.map(([key]) => key);
 const image = readFileSync('image');
 
-/** @param {string} url */
+/** @type {(url: string) => Calls} */
 function ringhold(url) {
   const [cache, combining] = [new Client(url), new Client(url, { combine: 'all' })];
   const [get, set] = [cache.get.bind(cache), cache.set.bind(cache)];
+  /** @type {(key: string) => void} */
+  const fail = (key) => ok(false, `${key} is missing`);
   return {
     get,
     set,
-    cached: cache.cached((key) => ok(false, `${key} is missing`), { ttl: 3600, key: (key) => key }),
+    cached: cache.cached(fail, { ttl: 3600, key: (key) => key }),
     combined_set: combining.set.bind(combining),
     get_many: cache.getMany.bind(cache),
     set_many: cache.setMany.bind(cache),
@@ -27,20 +31,23 @@ function ringhold(url) {
   };
 }
 
-/** @param {string} url */
+/** @type {(url: string) => Promise<Calls>} */
 async function valkey(url) {
   const { createClient, commandOptions } = createRequire(import.meta.url)('redis');
   const cache = createClient({ url });
   await cache.connect();
+  /** @type {(key: string) => Promise<unknown>} */
   const get = async (key) => JSON.parse(await cache.get(key));
+  /** @type {(key: string, value: unknown) => Promise<unknown>} */
   const set = (key, value) => cache.set(key, JSON.stringify(value));
   return {
     get,
     set,
     cached: get,
     combined_set: set,
-    get_many: async (names) => (await cache.mGet(names)).map((text) => JSON.parse(text)),
-    set_many: (pairs) => cache.mSet(pairs.flatMap(([key, value]) => [key, JSON.stringify(value)])),
+    get_many: async (names) => (await cache.mGet(names)).map((/** @type {string} */ text) => JSON.parse(text)),
+    set_many: (/** @type {[string, unknown][]} */ pairs) =>
+      cache.mSet(pairs.flatMap(([key, value]) => [key, JSON.stringify(value)])),
     get_bytes: (key) => cache.get(commandOptions({ returnBuffers: true }), key),
     set_bytes: (key, value) => cache.set(key, value),
   };

@@ -75,7 +75,7 @@ ROWS = [
     Row("write 100 keys, atomically with `MSET`", lambda r: r.mset(BATCH), lambda c: c.set_many(BATCH)),
     Row("a transfer between two keys", transfer, lambda c: c.transact(Transaction().incr("from", -1).incr("to"))),
     Row("a transaction of 100 writes", multi_set, transact_sets),
-    Row("`SCAN` over 100,000 keys", lambda r: sum(1 for _ in r.scan_iter()), lambda c: sum(1 for _ in c.keys())),
+    Row("`SCAN` over 100,000 keys", lambda r: sum(1 for _ in r.scan_iter()), lambda c: len(list(c.keys()))),
     Row("one `SCAN` with `COUNT 10`", lambda r: r.scan(0, count=10)),
     Row("`KEYS *` of 100,000 keys", lambda r: r.keys()),
     Row("`KEYS` by a suffix, for 100 of them", lambda r: r.keys("*777"), lambda c: list(c.keys("*777"))),
