@@ -37,28 +37,38 @@ type Shown = [(&'static str, &'static str); 1];
 type Column<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 const COUNTERS: &[Column<SpaceStats>] = &[
-    ("ringhold_node_hits", "Reads that found a live record", |space| space.hits),
-    ("ringhold_node_misses", "Reads that did not", |space| space.misses),
+    ("ringhold_node_hits", "Reads that hit", |space| space.hits),
+    ("ringhold_node_misses", "Reads that missed", |space| space.misses),
     ("ringhold_node_sets", "Records written", |space| space.sets),
-    ("ringhold_node_deletes", "Live records removed by request", |space| space.deletes),
-    ("ringhold_node_evictions", "Records removed to make room", |space| space.evictions),
-    ("ringhold_node_expired", "Records removed because they expired", |space| space.expired),
-    ("ringhold_node_invalidated", "Records removed by clear, tag or pattern", |space| space.invalidated),
-    ("ringhold_node_uncompressed_bytes", "Bytes of the values that were written while compression was on", |space| {
-        space.uncompressed_bytes
-    }),
-    ("ringhold_node_compressed_bytes", "What these values take where they are kept", |space| space.compressed_bytes),
+    ("ringhold_node_deletes", "Items that were deleted", |space| space.deletes),
+    ("ringhold_node_evictions", "Items that were evicted", |space| space.evictions),
+    ("ringhold_node_expired", "Items that expired", |space| space.expired),
+    ("ringhold_node_invalidated", "Items that were cleared or invalidated", |space| space.invalidated),
+    (
+        "ringhold_node_uncompressed_bytes",
+        "Bytes of the values written while compression was on, before compression",
+        |space| space.uncompressed_bytes,
+    ),
+    (
+        "ringhold_node_compressed_bytes",
+        "Bytes of the values written while compression was on, after compression",
+        |space| space.compressed_bytes,
+    ),
 ];
 
 const GAUGES: &[Column<SpaceStats>] = &[
-    ("ringhold_node_items", "Live items of ranges whose primary the node is", |space| space.items),
-    ("ringhold_node_copy_items", "Live items held as replicas of other primaries", |space| space.copy_items),
+    ("ringhold_node_items", "Live items of which the node is the primary", |space| space.items),
+    ("ringhold_node_copy_items", "Live items that the node replicates for other primaries", |space| space.copy_items),
     ("ringhold_node_max_items", "Limit of items in force; 0: none", |space| space.max_items),
 ];
 
 const BYTES: &[Column<SpaceStats>] = &[
     ("ringhold_node_items_size", "Bytes charged to the items of primaries", |space| space.bytes),
-    ("ringhold_node_copy_items_size", "Bytes charged to the items held as replicas", |space| space.copy_bytes),
+    (
+        "ringhold_node_copy_items_size",
+        "Bytes charged to the items that the node replicates for other primaries",
+        |space| space.copy_bytes,
+    ),
     ("ringhold_node_max_memory", "Limit of bytes in force; 0: none", |space| space.max_memory),
 ];
 
@@ -120,7 +130,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     );
     let unreadable = Counter::<u64>::default();
     unreadable.inc_by(node.sealer.unsealable());
-    let help = "Values that could not be decrypted or were damaged, each time one was wanted";
+    let help = "Reads of values that could not be decrypted or were corrupt";
     registry.register("ringhold_node_unreadable_values", help, unreadable);
     if let Some(engine) = node.engine() {
         bytes_gauge(&mut registry, "ringhold_node_prefix_index_size", "Bytes charged to the prefix indexes")
@@ -132,13 +142,13 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
         gauge(
             &mut registry,
             "ringhold_node_primary_ranges",
-            "Ranges whose primary the node is",
+            "Ranges of which the node is the primary",
             stats.primary_ranges.into(),
         );
         gauge(
             &mut registry,
             "ringhold_node_records",
-            "Records held, expired ones not yet freed included",
+            "Records in memory, including replicas and expired ones",
             stats.total_records,
         );
         bytes_gauge(&mut registry, "ringhold_node_records_size", "Bytes charged to all records")
@@ -152,8 +162,8 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     register_claims(&mut registry, node);
     let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
     gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
-    bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the logs of changes").set(log_bytes as i64);
-    let help = "Time from a call's arrival to its encoded answer, by operation";
+    bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the change logs").set(log_bytes as i64);
+    let help = "Time from a request's arrival at the node to its response";
     let durations = Durations(node.diagnostics.times.all());
     registry.register_with_unit("ringhold_node_operation_duration", help, Unit::Seconds, durations);
     register_certificates(&mut registry);
@@ -167,13 +177,13 @@ fn register_certificates(registry: &mut Registry) {
     for (name, end) in certificate_ends() {
         ends.get_or_create(&[("certificate", name)]).set(end);
     }
-    let help = "When a certificate that the process shows ends, in seconds since 1970";
+    let help = "Expiry of each certificate in use, as Unix time";
     registry.register_with_unit("ringhold_certificate_expiry_timestamp", help, Unit::Seconds, ends);
     let lifetimes = Family::<Shown, Gauge>::default();
     for (name, lifetime) in certificate_lifetimes() {
         lifetimes.get_or_create(&[("certificate", name)]).set(lifetime);
     }
-    let help = "The whole validity period of a certificate that the process shows";
+    let help = "Validity period of each certificate in use";
     registry.register_with_unit("ringhold_certificate_lifetime", help, Unit::Seconds, lifetimes);
 }
 
@@ -189,7 +199,7 @@ fn register_replication(registry: &mut Registry, node: &Node) {
     let Some(progress) = node.base.progress() else { return };
     let remaining = Gauge::<f64, AtomicU64>::default();
     remaining.set(node.base.control.lease().remaining_ms() as f64 / 1_000.0);
-    let help = "Remaining time of the node's lease";
+    let help = "How long the node may serve without hearing from the leader";
     registry.register_with_unit("ringhold_node_lease_remaining", help, Unit::Seconds, remaining);
     for (name, help, read) in RANGES {
         gauge(registry, name, help, read(&progress));
@@ -271,7 +281,7 @@ fn per_space(registry: &mut Registry, node: &Node, spaces: &[SpaceStats]) {
             causes.get_or_create(&labels).inc_by(count);
         }
     }
-    let help = "Records removed to make room, by what made that necessary";
+    let help = "Evictions, by the reason that room was needed";
     registry.register("ringhold_node_evictions_by_cause", help, causes);
     let causes = Family::<Caused, Counter>::default();
     for space in spaces {
@@ -282,7 +292,7 @@ fn per_space(registry: &mut Registry, node: &Node, spaces: &[SpaceStats]) {
             causes.get_or_create(&labels).inc_by(count);
         }
     }
-    registry.register("ringhold_node_misses_by_cause", "Reads that found no item, by why it was missing", causes);
+    registry.register("ringhold_node_misses_by_cause", "Misses, by the reason that the key was missing", causes);
     for (name, help, read) in COUNTERS {
         let family = Family::<Labels, Counter>::default();
         spaces.iter().for_each(|space| {

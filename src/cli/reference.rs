@@ -1,38 +1,18 @@
 //! Generates `docs/reference/cli.md` from the command definitions, and checks that the committed page is current.
 
-use std::{env, fs};
-
 use clap::{Arg, Command};
+use ringhold_harness::manual::assert_generated;
 
 use super::parse;
 use crate::settings::VARIABLES;
-
-const INTRODUCTION: &str = "\
-# Command-line reference
-
-`ringhold COMMAND --help` prints the same information as this page. The exit code is 0 for success, 1 for a failure, 2 for invalid usage or
-settings, 3 if a key or node was not found, and 4 for the drift that `config diff --exit-code` finds. `dev`, `node`, `router` and `settings`
-also take a flag for each of their [settings](settings.md). Commands whose description says to prefer another are not listed in the help, but
-keep working.
-
-<!-- Generated. To update it: RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference -->
-";
 
 #[test]
 fn the_reference_describes_every_command_and_option() {
     let mut command = parse::command();
     command.build();
-    let mut page = INTRODUCTION.to_owned();
+    let mut page = String::new();
     describe(&command, "ringhold", &mut page);
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
-    if env::var_os("RINGHOLD_UPDATE_DOCS").is_some() {
-        fs::write(path, &page).unwrap();
-    }
-    let is_current = fs::read_to_string(path).unwrap() == page;
-    assert!(
-        is_current,
-        "docs/reference/cli.md is outdated; run RINGHOLD_UPDATE_DOCS=1 cargo test --bin ringhold reference"
-    );
+    assert_generated("docs/reference/cli.md", &page);
 }
 
 /// Appends the section of a command, and those of its subcommands. Global options are listed once, under `ringhold` itself.

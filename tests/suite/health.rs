@@ -63,7 +63,7 @@ async fn nodes_tell_their_health_on_a_port_of_their_own() {
 }
 
 fn is_in_manual(name: &str) -> bool {
-    let page = include_str!("../../docs/reference/monitoring.md");
+    let page = include_str!("../../docs/reference/metrics.md");
     ["`", "_total`", "{", "_total{"].iter().any(|end| page.contains(&format!("`{name}{end}")))
 }
 
@@ -75,7 +75,7 @@ fn check_metrics(text: &str) -> usize {
         if let Some(comment) = line.strip_prefix('#') {
             assert!([" HELP ", " TYPE ", " UNIT ", " EOF"].iter().any(|word| comment.starts_with(word)), "{line}");
             let name = comment.strip_prefix(" TYPE ").and_then(|typed| typed.split(' ').next());
-            assert!(name.is_none_or(is_in_manual), "docs/reference/monitoring.md does not explain {name:?}");
+            assert!(name.is_none_or(is_in_manual), "docs/reference/metrics.md does not explain {name:?}");
             continue;
         }
         let (series, value) = line.rsplit_once(' ').unwrap_or_else(|| panic!("no sample: {line}"));

@@ -46,6 +46,7 @@ mod looking;
 mod lookups;
 mod members;
 mod membership;
+mod metrics;
 mod migrate;
 mod misplaced_options;
 mod names;

@@ -20,36 +20,30 @@ type Column<T = StoreStats, N = u64> = (&'static str, &'static str, fn(&T) -> N)
 const COUNTERS: &[Column] = &[
     ("ringhold_backend_calls", "Calls to the backend", |stats| stats.calls),
     ("ringhold_backend_failed_calls", "Calls to the backend that failed", |stats| stats.failed),
-    ("ringhold_backend_spared_calls", "Calls that were not made because the backend did not answer before", |stats| {
-        stats.skipped
-    }),
-    ("ringhold_backend_damaged_rows", "Rows that were found damaged and set aside", |stats| stats.damaged),
+    ("ringhold_backend_spared_calls", "Calls that the circuit breaker skipped", |stats| stats.skipped),
+    ("ringhold_backend_damaged_rows", "Corrupt rows that were quarantined", |stats| stats.damaged),
 ];
 
 const GAUGES: &[Column] = &[
-    ("ringhold_backend_up", "1 when the backend answered last time", |stats| stats.trouble.is_none().into()),
+    ("ringhold_backend_up", "1 if the backend responded to the last call", |stats| stats.trouble.is_none().into()),
     ("ringhold_backend_refuses_writes", "1 while the backend refuses writes", |stats| {
         stats.write_failure.is_some().into()
     }),
-    ("ringhold_backend_breaker_open", "1 while the backend is not asked, or by one call that tries", |stats| {
+    ("ringhold_backend_breaker_open", "1 while the circuit breaker is open or half open", |stats| {
         (stats.breaker != "closed").into()
     }),
 ];
 
 /// The gauges of the write-behind queues.
 const BEHIND: &[Column<BehindQueue, f64>] = &[
-    ("ringhold_write_behind_items", "Items of primaries that the backend does not have yet", |queue| {
-        queue.waiting as f64
-    }),
-    ("ringhold_write_behind_lag_seconds", "For how long the oldest of them has been waiting", |queue| {
-        queue.oldest_ms as f64 / 1e3
-    }),
-    ("ringhold_write_behind_dead_letters", "Items that the backend refuses", |queue| queue.dead_letters as f64),
+    ("ringhold_write_behind_items", "Pending writes of the node's primary ranges", |queue| queue.waiting as f64),
+    ("ringhold_write_behind_lag_seconds", "Age of the oldest pending write", |queue| queue.oldest_ms as f64 / 1e3),
+    ("ringhold_write_behind_dead_letters", "Items that the backend has rejected", |queue| queue.dead_letters as f64),
 ];
 
 const BEHIND_COUNTERS: &[Column<BehindQueue>] = &[
-    ("ringhold_write_behind_written", "Items that the backend was given", |queue| queue.written),
-    ("ringhold_write_behind_retries", "Attempts after it did not answer", |queue| queue.retries),
+    ("ringhold_write_behind_written", "Items written to the backend", |queue| queue.written),
+    ("ringhold_write_behind_retries", "Writes that were retried after the backend failed", |queue| queue.retries),
 ];
 
 /// The call latency histogram of each backend.
@@ -82,7 +76,7 @@ pub(super) fn register(registry: &mut Registry, tiering: &Tiering) {
     }
     registry.register("ringhold_backend_needed", "0 while no item and no request depends on the backend", needed);
     if tiering.stores.local().next().is_some() {
-        let help = "Items whose values wait in memory for this node's disk to take them";
+        let help = "Values that are waiting to be written to the node's own disk";
         let unwritten = tiering.engine().map_or(0, Engine::unwritten_count);
         super::gauge(registry, "ringhold_backend_unwritten_items", help, unwritten as u64);
     }

@@ -31,11 +31,11 @@ pub(super) fn register(
     status: &NodeStatus,
     is_current: bool,
 ) {
-    gauge(registry, "ringhold_raft_has_leader", "1 when the node hears of a leader", status.leader.is_some().into());
+    gauge(registry, "ringhold_raft_has_leader", "1 when the node hears from a leader", status.leader.is_some().into());
     gauge(registry, "ringhold_raft_voters", "Members that vote", status.voters.len() as u64);
     gauge(registry, "ringhold_raft_learners", "Members that follow without a vote", status.learners.len() as u64);
     let members = state.nodes.values().filter(|node| node.state != NodeState::Gone).count();
-    gauge(registry, "ringhold_cluster_nodes", "Nodes that were not removed, down ones included", members as u64);
+    gauge(registry, "ringhold_cluster_nodes", "Members, including those that are down", members as u64);
     if let Some(holders) = holders {
         register_members(registry, state, holders);
     }
@@ -68,7 +68,11 @@ fn register_members(registry: &mut Registry, state: &ClusterState, holders: &BTr
         let labels = [("member", id.to_string()), ("address", label_value(&node.addresses.health))];
         family.get_or_create(&labels).set((!holders.contains(id)).into());
     }
-    registry.register("ringhold_cluster_member_down", "1 while a member holds no lease", family);
+    registry.register(
+        "ringhold_cluster_member_down",
+        "1 while a member holds no lease; it is missing while there is no leader",
+        family,
+    );
 }
 
 /// Escapes a label's value, which the encoder does not do.
@@ -100,7 +104,7 @@ pub(super) fn register_zones(registry: &mut Registry, base: &Base, holders: Opti
 pub(super) fn register_release(registry: &mut Registry, release: &'static str) {
     let build = Family::<[(&'static str, &'static str); 1], Gauge>::default();
     build.get_or_create(&[("version", release)]).set(1);
-    registry.register("ringhold_node_build_info", "1; the version is in the label", build);
+    registry.register("ringhold_node_build_info", "Always 1, with the version as a label", build);
 }
 
 /// Counts of ranges by the state of their replicas.

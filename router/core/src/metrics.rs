@@ -72,17 +72,21 @@ impl Metrics {
         let durations = labels().map(|route| times.get_or_create(&[("route", route)]).clone()).collect();
         let (view_index, dropped_lines, ready) = (Gauge::default(), Counter::default(), Gauge::default());
         let mut registry = Registry::default();
-        registry.register("ringhold_router_requests", "Requests answered, by route and class of status", requests);
+        registry.register(
+            "ringhold_router_requests",
+            "REST responses; 507 and a miss of the raw route count as 4xx",
+            requests,
+        );
         registry.register_with_unit(
             "ringhold_router_request_duration",
-            "Time from the request's head to its answer",
+            "Time from a request's headers to its response, without waits for a load lease",
             Unit::Seconds,
             times,
         );
         let (commands, command_durations) = register_commands(&mut registry, commands);
         registry.register(
             "ringhold_router_view_index",
-            "Log index of the replicated state that the router works with",
+            "Raft log index of the router's cluster state, which falls behind while it reaches no node",
             view_index.clone(),
         );
         registry.register(
@@ -90,10 +94,10 @@ impl Metrics {
             "Access log lines dropped because standard output did not keep up",
             dropped_lines.clone(),
         );
-        registry.register("ringhold_router_ready", "1 when the router answers 200 to /readyz", ready.clone());
+        registry.register("ringhold_router_ready", "1 when /readyz returns 200", ready.clone());
         let build = Family::<Version, Gauge>::default();
         build.get_or_create(&[("version", env!("CARGO_PKG_VERSION"))]).set(1);
-        registry.register("ringhold_router_build_info", "1; the version is in the label", build.clone());
+        registry.register("ringhold_router_build_info", "Always 1, with the version as a label", build.clone());
         let certificates = Certificates::register(&mut registry);
         let dispatch = Counters::default();
         dispatch.register(&mut registry);
@@ -202,10 +206,10 @@ fn register_commands(registry: &mut Registry, names: &[&'static str]) -> (Vec<[C
             RESULTS.map(|result| family.get_or_create(&[("command", command), ("result", result)]).clone())
         });
     let counters = counters.collect();
-    registry.register("ringhold_router_redis_commands", "Commands of Redis' clients, by name and result", family);
+    registry.register("ringhold_router_redis_commands", "Redis commands, by name and result", family);
     registry.register_with_unit(
         "ringhold_router_redis_duration",
-        "Time from commands that were done together to their replies",
+        "Time from a batch of Redis commands to their replies, without waits for a load lease",
         Unit::Seconds,
         durations.clone(),
     );
@@ -222,9 +226,9 @@ struct Certificates {
 impl Certificates {
     fn register(registry: &mut Registry) -> Self {
         let gauges = Self::default();
-        let help = "When a certificate that the process shows ends, in seconds since 1970";
+        let help = "Expiry of each certificate in use, as Unix time";
         registry.register_with_unit("ringhold_certificate_expiry_timestamp", help, Unit::Seconds, gauges.ends.clone());
-        let help = "The whole validity period of a certificate that the process shows";
+        let help = "Validity period of each certificate in use";
         registry.register_with_unit("ringhold_certificate_lifetime", help, Unit::Seconds, gauges.lifetimes.clone());
         gauges
     }

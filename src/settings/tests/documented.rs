@@ -1,8 +1,10 @@
-//! Tests that the reference file and the manual match the table of variables.
+//! Tests that the reference file matches the table of variables, and generates the manual's tables from it.
 
 use std::collections::BTreeMap;
 
-use super::{Role, VARIABLES};
+use ringhold_harness::manual::assert_generated;
+
+use super::{Role, VARIABLES, Variable};
 
 /// Returns the `NAME=value` and `#NAME=value` lines of `deploy/ringhold.env`.
 fn reference() -> BTreeMap<String, String> {
@@ -19,18 +21,24 @@ fn the_reference_file_names_every_variable_with_its_default() {
 }
 
 #[test]
-fn the_manual_has_a_row_for_every_variable_with_its_default_and_who_reads_it() {
-    let page = include_str!("../../../docs/reference/settings.md");
-    for variable in VARIABLES {
-        let has = |role| variable.roles.contains(&role);
-        let readers = match (has(Role::Node), has(Role::Router)) {
-            (true, true) => "both",
-            (true, false) => "node",
-            (false, true) => "router",
-            (false, false) => "dev",
-        };
-        let default = if variable.default.is_empty() { String::new() } else { format!("`{}` ", variable.default) };
-        let row = format!("| `{}` | {default}| {readers} |", variable.name);
-        assert!(page.contains(&row), "docs/reference/settings.md lacks a row that begins with {row}");
+fn the_manual_describes_every_setting() {
+    let mut page = String::new();
+    for (title, readers) in [
+        ("nodes", (true, false)),
+        ("routers", (false, true)),
+        ("nodes and routers", (true, true)),
+        ("the local cluster", (false, false)),
+    ] {
+        page += &format!(
+            "\n## Settings of {title}\n\n| setting | default | meaning | values |\n| --- | --- | --- | --- |\n"
+        );
+        let is_read = |roles: &[Role]| (roles.contains(&Role::Node), roles.contains(&Role::Router)) == readers;
+        page.extend(VARIABLES.iter().filter(|variable| is_read(variable.roles)).map(row));
     }
+    assert_generated("docs/reference/settings.md", &page);
+}
+
+fn row(Variable { name, default, help, expected, .. }: &Variable) -> String {
+    let default = if default.is_empty() { String::new() } else { format!("`{default}` ") };
+    format!("| `{name}` | {default}| {help}. | {expected} |\n")
 }

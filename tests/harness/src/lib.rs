@@ -11,7 +11,7 @@
 //! - [`proxy`] injects network faults, [`disk`] injects disk faults, and [`clock`] sets a wall clock wrong.
 //! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
 //!   linearizability.
-//! - [`seeds`] chooses the seeds of a random test.
+//! - [`seeds`] chooses the seeds of a random test, and [`manual`] checks the manual's generated pages.
 //! - [`server`] starts real Redis, memcached and database servers, and [`migration`] copies test data from Redis.
 
 pub mod client;
@@ -25,6 +25,7 @@ pub mod http;
 pub mod issuer;
 pub mod linear;
 pub mod machine;
+pub mod manual;
 pub mod migration;
 pub mod names;
 pub mod oracle;

@@ -32,13 +32,13 @@ impl Usage {
         used.set(self.budget.used() as i64);
         registry.register_with_unit(
             "ringhold_router_namespace_busy",
-            "Time that the router has worked for a namespace",
+            "Time that the router has worked for a namespace; the empty one stands for administration",
             Unit::Seconds,
             busy,
         );
         registry.register_with_unit(
             "ringhold_router_namespace_memory",
-            "Memory that a namespace's clients hold",
+            "Memory that a namespace's clients use",
             Unit::Bytes,
             memory,
         );
@@ -65,7 +65,7 @@ impl Usage {
         );
         registry.register_with_unit(
             "ringhold_router_memory_budget",
-            "Memory that all clients may hold; 0: no limit",
+            "Memory that all clients may use; 0: no limit",
             Unit::Bytes,
             budget,
         );

@@ -45,10 +45,10 @@ impl Counters {
             ("ringhold_router_copy_reads", "Reads answered by a replica instead of the primary", &self.replica_reads),
             ("ringhold_router_local_reads", "Reads answered by a node in this router's zone", &self.local_reads),
             ("ringhold_router_remote_reads", "Reads answered by a node outside this router's zone", &self.remote_reads),
-            ("ringhold_router_retries", "Calls that retried operations", &self.retries),
+            ("ringhold_router_retries", "Requests to nodes that were retried", &self.retries),
             (
                 "ringhold_router_retry_budget_exhausted",
-                "Hedges and retries put off or left out because they would have been more than a tenth of the requests",
+                "Retries and hedged reads that were delayed or skipped because they exceeded a tenth of all requests",
                 &self.exhausted,
             ),
             (
