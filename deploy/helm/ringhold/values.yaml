@@ -192,7 +192,7 @@ backup:
   schedule: "17 3 * * *"
   # How many backups, or exports of each namespace, to keep.
   keep: 7
-  # To take exports of these namespaces instead of backups. An export holds only the items of the default backend.
+  # To take exports of these namespaces instead of backups. An export holds only the items.
   namespaces: []
   storage:
     size: 10Gi

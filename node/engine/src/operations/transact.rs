@@ -1,6 +1,7 @@
 //! The steps of transactions on several keys: acquiring a hold, staging reads and writes under it, and releasing it.
 //!
-//! A step that stages a write also reserves its room, so that a commit is never refused for limits or quota. Decision 22 has the protocol.
+//! A step that stages a write also reserves its room, so that a commit is never refused for limits or quota. Decisions 22 and 63 have the
+//! protocol.
 
 use std::sync::Arc;
 
