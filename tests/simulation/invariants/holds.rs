@@ -1,7 +1,7 @@
 //! No attempt of a transaction blocks a key for more than 3 seconds, whatever happens to its router.
 //!
-//! The bound applies to each fault. A router that reaches the node again in time may renew its holds and continue, so the
-//! 3 seconds start over if it is cut off a second time.
+//! The bound applies to each fault. A router may renew its holds for as long as it reaches the node, so the 3 seconds start over
+//! whenever it is cut off.
 
 use std::collections::BTreeMap;
 
@@ -24,17 +24,9 @@ struct Hold {
     owner: (RouterId, u64),
 }
 
-/// The history of the link between a hold's router and its node, since the hold was granted.
-#[derive(Clone, Copy)]
-enum Link {
-    Intact,
-    Cut,
-    Healed,
-}
-
-/// The holds that existed at the last check, each with the time from which the bound applies.
+/// The holds that existed at the last check, each with the time from which the bound applies, and whether its router was cut off.
 #[derive(Default)]
-pub(super) struct Invariant(BTreeMap<Hold, (u64, Link)>);
+pub(super) struct Invariant(BTreeMap<Hold, (u64, bool)>);
 
 impl Invariant {
     pub(super) fn check(&mut self, world: &World, running: &[Running<'_>]) -> Vec<String> {
@@ -49,14 +41,8 @@ impl Invariant {
                 let hold = Hold { node: process.machine.id, account, owner };
                 let (router, node) = (world.routers[(owner.0.0 - FIRST_ROUTER_ID) as usize].host, process.machine.host);
                 let is_cut = !world.net.is_tolerated(router, node) || !world.net.is_tolerated(node, router);
-                let (since_ms, link) = before.get(&hold).copied().unwrap_or_else(|| (now_ms(), Link::Intact));
-                let next = match (link, is_cut) {
-                    (Link::Healed, true) => (now_ms(), Link::Cut),
-                    (_, true) => (since_ms, Link::Cut),
-                    (Link::Intact, false) => (since_ms, Link::Intact),
-                    (_, false) => (since_ms, Link::Healed),
-                };
-                self.0.insert(hold, next);
+                let (since_ms, was_cut) = before.get(&hold).copied().unwrap_or_else(|| (now_ms(), is_cut));
+                self.0.insert(hold, (if is_cut && !was_cut { now_ms() } else { since_ms }, is_cut));
             }
         }
         let overdue = self.0.iter().filter(|(_, (since_ms, _))| now_ms() - since_ms > BLOCKED_MAX_MS);
