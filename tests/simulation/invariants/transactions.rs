@@ -46,7 +46,7 @@ pub(super) fn check(histories: &Histories<'_>) -> Vec<String> {
         }
     }
     if world.scenario.is_faultless {
-        found.extend(operations.iter().filter_map(without_faults));
+        found.extend(operations.iter().filter_map(|operation| without_faults(operation, &operations)));
         found.extend(world.work.movers.complaints());
     }
     found
@@ -79,13 +79,33 @@ fn unbalanced(operation: &Operation) -> Option<String> {
         .then(|| format!("the balances add up to {sum}: {}", describe(operation)))
 }
 
-fn without_faults(operation: &Operation) -> Option<String> {
+fn without_faults(operation: &Operation, all: &[Operation]) -> Option<String> {
     let complaint = match operation.outcome {
         Outcome::Refused(_) | Outcome::Unknown(_) => "an operation failed without a fault",
-        _ if operation.ended_ms - operation.began_ms > BLOCKED_MAX_MS => "an operation was blocked",
+        _ if operation.ended_ms - operation.began_ms > BLOCKED_MAX_MS && !was_queued(operation, all) => {
+            "an operation was blocked"
+        }
         _ => return None,
     };
     Some(format!("{complaint}: {}", describe(operation)))
+}
+
+/// Returns whether other transactions kept writing the operation's accounts while it ran. An operation on contended keys can take
+/// long without being blocked, because it loses its place in their queues at each handover.
+fn was_queued(operation: &Operation, all: &[Operation]) -> bool {
+    const PAUSE_MAX_MS: u64 = 1_000;
+    let uses = |account: usize| {
+        operation.writes.iter().any(|(own, _)| *own == account)
+            || operation.reads.iter().any(|(own, _)| *own == account)
+    };
+    let rivals = all
+        .iter()
+        .filter(|other| other.outcome == Outcome::Done && other.writes.iter().any(|(account, _)| uses(*account)));
+    let span = operation.began_ms..=operation.ended_ms;
+    let mut times: Vec<u64> = rivals.map(|other| other.ended_ms).filter(|ended_ms| span.contains(ended_ms)).collect();
+    times.extend([operation.began_ms, operation.ended_ms]);
+    times.sort_unstable();
+    times.array_windows().all(|[earlier, later]| later - earlier <= PAUSE_MAX_MS)
 }
 
 /// Checks the entries of one account, and returns the order that they and its reads imply.
