@@ -107,8 +107,8 @@ metadata:
     app.kubernetes.io/version: "0.7.0"
     app.kubernetes.io/managed-by: Helm
 data:
-  CACHE_MAX_ITEMS: "0"
-  CACHE_MAX_MEMORY: "700000000"
+  RINGHOLD_INITIAL_MAX_ITEMS: "0"
+  RINGHOLD_INITIAL_MAX_MEMORY: "700000000"
   RINGHOLD_LOG_FORMAT: "json"
   RUST_LOG: "info"
 ---
@@ -185,7 +185,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: router
       annotations:
-        checksum/settings: f6e880f8a5843d724381e3e54b94d19aea0f61e73192bd9d00b942b99c07c1f0
+        checksum/settings: 8d2010ff705100d1a56defef4440c2e609506093074154a49234afc6216852dd
     spec:
       # The delay, and then the requests under way.
       terminationGracePeriodSeconds: 20
@@ -273,7 +273,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
   annotations:
-    checksum/pod: b1f9d1f7f08e4fcb9e426b00451a46199eb0f9a60a072ecd23d6f62fc77a1bc8
+    checksum/pod: f30b0f624de6acd36f9cc45675a90305c2dee3b756daf69e33f1b45db7213ddb
     ringhold/chart: ringhold
 spec:
   serviceName: ringhold-node
@@ -297,7 +297,7 @@ spec:
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: node
       annotations:
-        checksum/settings: f6e880f8a5843d724381e3e54b94d19aea0f61e73192bd9d00b942b99c07c1f0
+        checksum/settings: 8d2010ff705100d1a56defef4440c2e609506093074154a49234afc6216852dd
     spec:
       terminationGracePeriodSeconds: 90 # stop timeout
       enableServiceLinks: false

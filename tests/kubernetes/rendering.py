@@ -148,6 +148,26 @@ class Chart(unittest.TestCase):
         self.assertTrue(keeps(environment({}), {"RINGHOLD_MACHINE": "spec.nodeName", "RINGHOLD_WAIT_FOR_PEERS": "true"}))
         self.assertNotIn("RINGHOLD_WAIT_FOR_PEERS", environment({"settings": {"RINGHOLD_WAIT_FOR_PEERS": "false"}}))
 
+    def test_the_default_limits_only_configure_a_new_cluster(self) -> None:
+        initial = {"RINGHOLD_INITIAL_MAX_MEMORY": "700000000", "RINGHOLD_INITIAL_MAX_ITEMS": "0"}
+        own = {"CACHE_MAX_MEMORY": "6000000000"}
+        old: Object = {"image": {"tag": "0.6.0"}}
+        config: Object = {"config": {"namespaces": {"default": {"max_memory": "1GiB"}}}}
+        cases: list[tuple[Object, Object]] = [
+            ({}, initial),
+            ({"image": {"tag": "latest"}}, initial),
+            ({"settings": own}, initial | own),
+            (config | {"settings": own}, {"RINGHOLD_INITIAL_MAX_ITEMS": "0"}),
+            (config | {"configPrune": True}, {}),
+            # This image knows only the usual names, and they never change its running cluster.
+            (old, {"CACHE_MAX_MEMORY": "700000000", "CACHE_MAX_ITEMS": "0"}),
+            (old | {"settings": own}, own | {"CACHE_MAX_ITEMS": "0"}),
+            (old | config, {"CACHE_MAX_ITEMS": "0"}),
+        ]
+        for values, expected in cases:
+            settings = render(values)["ConfigMap", "shop"]["data"]
+            self.assertEqual({name: value for name, value in settings.items() if "_MAX_" in name}, expected, values)
+
     def test_user_ids_are_left_to_a_platform_that_assigns_them(self) -> None:
         image = {"runAsUser": 10001, "runAsGroup": 10001, "fsGroup": 10001}
         cases: list[tuple[Object, str, Object]] = [

@@ -46,7 +46,7 @@ def scenario(plane: ControlPlane, pods: Pods) -> None:
     memory = "config.namespaces.default.backends.memory.max_memory"
     assert release.helm("install", f"--set={values},router.shutdownDelaySeconds=1,{memory}=600000000", f"--set-string={settings}")
     assert release.api("GET", "/cache/config")["config"]["max_memory"] == 600_000_000
-    assert "CACHE_MAX_MEMORY" not in plane.call("GET", f"{NAMESPACE}/configmaps/cache")["data"]
+    assert "RINGHOLD_INITIAL_MAX_MEMORY" not in plane.call("GET", f"{NAMESPACE}/configmaps/cache")["data"]
     release.fill(ITEMS)
     zones = release.check(3)["zones"]
     assert [(zone["zone"], zone["is_loss_survived"]) for zone in zones] == [("a", True), ("b", True), ("c", True)], zones

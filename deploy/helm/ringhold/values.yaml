@@ -104,9 +104,10 @@ jobs:
 # For a proxy or private CAs, set HTTPS_PROXY, NO_PROXY and SSL_CERT_FILE, and mount that file in both nodes and routers.
 # Values are strings: quote them, or use --set-string.
 settings:
-  CACHE_MAX_MEMORY: "700000000"
-  CACHE_MAX_ITEMS: "0"
-  # "true" keeps the items through a stop of all pods. node.storage.size then needs room for CACHE_MAX_MEMORY.
+  # The limits of a new cluster, unless you set CACHE_MAX_MEMORY or CACHE_MAX_ITEMS. They never change a running one.
+  RINGHOLD_INITIAL_MAX_MEMORY: "700000000"
+  RINGHOLD_INITIAL_MAX_ITEMS: "0"
+  # "true" keeps the items through a stop of all pods. node.storage.size then needs room for max_memory.
   # RINGHOLD_PERSIST: "true"
   RUST_LOG: info
   RINGHOLD_LOG_FORMAT: json

@@ -119,6 +119,15 @@ capabilities: {drop: [ALL]}
 {{- /* The settings as JSON, without the cache settings that `config` overrides. Nodes would warn that these have no effect. */ -}}
 {{- define "ringhold.settings" -}}
 {{- $settings := .Values.settings }}
+{{- /* Images before 0.7.0 know only the usual names of the limits, and read those only for a new cluster. */}}
+{{- if regexMatch "^v?0[.][0-6][.][0-9]" (toString .Values.image.tag) }}
+{{- range $limit := list "MAX_MEMORY" "MAX_ITEMS" }}
+{{- $initial := printf "RINGHOLD_INITIAL_%s" $limit }}
+{{- with get $settings $initial }}
+{{- $settings = merge (omit $settings $initial) (dict (printf "CACHE_%s" $limit) .) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- with .Values.config }}
 {{- $prunes := $.Values.configPrune }}
 {{- $backend := get (get . "cluster" | default dict) "default_backend" | default (ternary "memory" "" (not (not $prunes))) }}
@@ -132,7 +141,7 @@ capabilities: {drop: [ALL]}
 {{- end }}
 {{- range list "strategy" "max_memory" "max_items" "default_ttl" "cleanup_interval" "compression_enabled" "encryption_enabled" }}
 {{- if or $prunes (hasKey $fields .) (hasKey $namespace .) }}
-{{- $settings = omit $settings (printf "CACHE_%s" (upper .)) }}
+{{- $settings = omit $settings (printf "CACHE_%s" (upper .)) (printf "RINGHOLD_INITIAL_%s" (upper .)) }}
 {{- end }}
 {{- end }}
 {{- end }}
