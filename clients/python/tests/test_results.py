@@ -210,10 +210,27 @@ def test_other_readers_get_such_a_result_as_json(cache: Client) -> None:
     assert cache.get("k") == {"7": ["2020-01-02"]}
 
 
+def mixed(count: int) -> list[object]:
+    return random.Random(1).choices([AT.date(), (), {1: 1}, ((),), [()], 0, AT.time()], k=count)
+
+
 def test_a_large_result_of_mixed_types_comes_back_unchanged(blocking: Client) -> None:
-    dice = random.Random(1)
-    value = [dice.choice([AT.date(), (), {1: 1}, ((),), [()], 0, AT.time()]) for _ in range(50_000)]
+    value = mixed(20_000)
     assert blocking.get_or_load("k", lambda: value, ttl=60) == blocking.get_or_load("k", fail, ttl=60) == value
+
+
+def test_a_large_map_with_dates_is_cached_and_plain_reads_get_it_as_json(blocking: Client) -> None:
+    value = {f"u{number}": {"created": AT} for number in range(20_000)}
+    assert blocking.get_or_load("k", lambda: value, ttl=60) == blocking.get_or_load("k", fail, ttl=60) == value
+    assert blocking.get("k") == {name: {"created": AT.isoformat()} for name in value}
+
+
+def test_a_result_whose_plan_does_not_fit_is_returned_uncached(blocking: Client, caplog: pytest.LogCaptureFixture) -> None:
+    value = mixed(50_000)
+    for key in "ab":
+        result = blocking.get_or_load(key, lambda: value, ttl=60)
+        assert blocking.get(key) is None and result is value
+    assert caplog.text.count("16 KiB") == 1 and "serializer" in caplog.text
 
 
 def with_attribute() -> Price:
@@ -288,8 +305,8 @@ def test_json_that_the_cache_refuses_reaches_the_caller(cache: Client, namespace
     assert api("GET", "cache/get/k?lease=1", namespace=namespace)["token"]
 
 
-@pytest.mark.parametrize(("count", "tags"), [(800, 0), (1200, 60), (3000, 0)])
-def test_any_number_of_models_keep_their_unset_fields(blocking: Client, count: int, tags: int) -> None:
+@pytest.mark.parametrize(("count", "tags"), [(1200, 0), (600, 60)])
+def test_many_models_keep_their_unset_fields(blocking: Client, count: int, tags: int) -> None:
     fields: dict[str, Any] = {f"field_{number}": (int | None, None) for number in range(16)}
     model: Any = pydantic.create_model("Product", **fields)
     dice = random.Random(1)

@@ -23,8 +23,6 @@ import { generationOf, keyBeside, markOf, marks, owns } from './variants.js';
 import type { Warn } from './warnings.js';
 
 const METADATA_BYTES_MAX = 16_384;
-/** Marks a value that holds its own plan, which is too large for the metadata. With this format, no other reader takes it for JSON. */
-const PACKED = { ringhold_format: 'serializer', ringhold_js_plan: true };
 
 /** Converts the results that JSON cannot hold. */
 export interface Serializer {
@@ -184,21 +182,20 @@ export class Load {
       ...(this.mark && marks(this.mark, generation)),
     };
     if (Object.keys(own).length > 0) item.metadata = { ...item.metadata, ...own };
-    const isPacked = plan && new TextEncoder().encode(JSON.stringify(item.metadata)).length > METADATA_BYTES_MAX;
-    const text = stringifyExactly(
-      isPacked ? { ...item, value: [value, plan], metadata: { ...item.metadata, ...PACKED } } : item,
-    );
+    if (plan && new TextEncoder().encode(JSON.stringify(item.metadata)).length > METADATA_BYTES_MAX)
+      throw new NotJson('the record of its types does not fit into 16 KiB of metadata', 'give a serializer');
+    const text = stringifyExactly(item);
     return { result: this.#decode(parseExactly(text)), text };
   }
 
   #decode<T>(item: EncodedItem): T {
     const { serializer } = this.options;
     const { ringhold_format: format, ringhold_js_plan: plan = 0, ringhold_plan: planOfPython } = item.metadata ?? {};
-    if (planOfPython || (format === 'serializer' && !plan) !== Boolean(serializer))
+    if (planOfPython || (format === 'serializer') !== Boolean(serializer))
       throw new TypeError('The item has another format');
     const data = decodeValue<never>(item);
     if (serializer) return serializer.parse(data) as T;
-    return (plan === true ? repair(data[0], data[1]) : repair(data, plan as Plan)) as T;
+    return repair(data, plan as Plan) as T;
   }
 
   async #callLoader(): Promise<unknown> {

@@ -6,15 +6,21 @@
 
 import { describe, isPlainObject, NotJson, placeOf } from './json.js';
 
-/** A part that comes back unchanged has the plan 0. An array has its distinct plans, and runs of `[number of a plan, length]`. */
+/** The distinct plans of several elements, and runs of `[number of a plan, length]`. */
+type Elements = { plans: Plan[]; runs: [number, number][] };
+
+/**
+ * A part that comes back unchanged has the plan 0. An object's `values` go by position, which the cache keeps, so a large map needs no
+ * larger plan than an array. Only the properties that are undefined, and therefore `absent` from JSON, are named.
+ */
 export type Plan =
   | 0
   | 'Date'
   | 'Buffer'
   | 'undefined'
   | '-0'
-  | { plans: Plan[]; runs: [number, number][] }
-  | { fields: [string, Plan][]; hasNoPrototype?: true };
+  | Elements
+  | { values: Elements | 0; absent?: string[]; hasNoPrototype?: true };
 
 /** Takes a value that `checkJson` accepts, or bytes. Throws `NotJson` if a part of it would come back changed. */
 export function planOf(value: unknown, path: (string | number)[] = []): Plan {
@@ -36,15 +42,18 @@ export function planOf(value: unknown, path: (string | number)[] = []): Plan {
     if (Array.isArray(value) && kind === 'Array' && names.length === value.length)
       return ofElements(value.map((_, at) => planAt(at)));
     if (isPlainObject(value) && typeof Object(value).toJSON !== 'function') {
-      const fields = names.map((name): [string, Plan] => [name, planAt(name)]).filter(([, plan]) => plan);
-      if (Object.getPrototypeOf(value) === null) return { fields, hasNoPrototype: true };
-      return fields.length > 0 ? { fields } : 0;
+      const plans = names.map(planAt);
+      const values = ofElements(plans.filter((plan) => plan !== 'undefined'));
+      const absent = names.filter((_, at) => plans[at] === 'undefined');
+      const hasNoPrototype = Object.getPrototypeOf(value) === null;
+      if (!values && absent.length === 0 && !hasNoPrototype) return 0;
+      return { values, ...(absent.length > 0 && { absent }), ...(hasNoPrototype && { hasNoPrototype }) };
     }
   }
   throw new NotJson(`${placeOf(path)} is ${describe(value)} that would come back changed`, 'convert it');
 }
 
-function ofElements(all: Plan[]): Plan {
+function ofElements(all: Plan[]): Elements | 0 {
   if (!all.some(Boolean)) return 0;
   const [numbers, plans, runs] = [new Map<string, number>(), [] as Plan[], [] as [number, number][]];
   for (const plan of all) {
@@ -65,20 +74,26 @@ export function repair(data: unknown, plan: Plan): unknown {
   if (plan === 'Buffer') return Object(globalThis).Buffer.from(data);
   if (plan === 'undefined') return undefined;
   if (plan === '-0') return -0;
-  if ('runs' in plan) {
-    const items = data as unknown[];
-    let at = 0;
-    for (const [number, length] of plan.runs) {
-      const end = Math.min(at + length, items.length);
-      for (; at < end; at++) items[at] = repair(items[at], plan.plans[number]);
-    }
-    return items;
-  }
-  const record = data as Record<string, unknown>;
+  if ('runs' in plan) return repairEach(data, plan);
+  if (plan.values) repairEach(data, plan.values, Object.keys(data as object));
   // A name such as `__proto__` must never reach the prototype.
-  for (const [name, inner] of plan.fields) {
-    if (Object.hasOwn(record, name)) record[name] = repair(record[name], inner);
-    else Object.defineProperty(record, name, { enumerable: true, writable: true, configurable: true });
+  for (const name of plan.absent ?? [])
+    Object.defineProperty(data, name, { enumerable: true, writable: true, configurable: true });
+  return plan.hasNoPrototype ? Object.setPrototypeOf(data, null) : data;
+}
+
+/** Repairs the elements of an array, or the properties of an object that has these `names`. */
+function repairEach(data: unknown, { plans, runs }: Elements, names?: string[]): unknown {
+  const parts = data as Record<string | number, unknown>;
+  const count = (names ?? (data as unknown[])).length;
+  let start = 0;
+  for (const [number, length] of runs) {
+    const end = Math.min(start + length, count);
+    for (let at = start; plans[number] && at < end; at++) {
+      const step = names ? names[at] : at;
+      parts[step] = repair(parts[step], plans[number]);
+    }
+    start = end;
   }
-  return plan.hasNoPrototype ? Object.setPrototypeOf(record, null) : record;
+  return data;
 }

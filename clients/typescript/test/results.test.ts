@@ -88,12 +88,32 @@ clusterTest('an instance is stored if it hides nothing', async ({ cache }) => {
 clusterTest('a loaded result with dates comes back unchanged', async ({ cache, errors }) => {
   const at = new Date(0);
   const bare = Object.assign(Object.create(null), { at });
-  const mixed = Array.from({ length: 20_000 }, (_, number) => [at, null, [at]][number % 3]);
+  const mixed = Array.from({ length: 2000 }, (_, number) => [at, null, [at]][number % 3]);
   const values = [at, { orders: [{ at }, { at }, { at: at.toJSON() }], absent: undefined, zero: -0 }, bare, mixed];
   for (const [key, value] of [...values, serialize(1), 2 ** 60].entries()) {
     for (const loader of [() => value, fail]) deepEqual(await cache.getOrLoad(`${key}`, loader, { ttl }), value);
   }
   deepEqual([await cache.get('0'), errors], [at.toJSON(), []]);
+});
+
+clusterTest('a large map with dates is cached, and plain reads get it as JSON', async ({ cache, errors }) => {
+  const at = new Date(0);
+  const users = Array.from({ length: 5000 }, (_, id) => [`u${id}`, { createdAt: at, orders: { [`o${id}`]: at } }]);
+  const odd = { absent: undefined, text: at.toJSON(), 7: at, 3: null, ['__proto__']: at };
+  const value = { ...odd, ...Object.fromEntries(users), last: -0 };
+  for (const loader of [() => value, fail]) deepEqual(await cache.getOrLoad('k', loader, { ttl }), value);
+  const reads = [await cache.get('k'), ...(await cache.getMany(['k'])), (await collect(cache.export()))[0].value];
+  ok(reads.every((read) => JSON.stringify(read) === JSON.stringify(value)));
+  deepEqual(errors, []);
+});
+
+clusterTest('a result whose plan does not fit is returned uncached, with one warning', async ({ cache, errors }) => {
+  const value = Array.from({ length: 20_000 }, (_, number) => (number % 2 ? new Date(0) : null));
+  for (const key of ['a', 'b']) {
+    const result = await cache.getOrLoad(key, () => value, { ttl });
+    ok((await cache.get(key)) === undefined && result === value);
+  }
+  ok(errors.length === 1 && /16 KiB.*serializer/.test(`${errors}`), `${errors}`);
 });
 
 clusterTest('any other result that would change is returned uncached, with one warning', async (fixture) => {

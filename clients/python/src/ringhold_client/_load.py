@@ -18,8 +18,6 @@ from ._variants import FORMAT, Variant, second_key
 _PLAN = "ringhold_plan"
 _GUARD = "+"
 """Ends the format of a result that is right only for a reader that knows its plan or its variant. Others take it for another format."""
-_PACKED = {FORMAT: "serializer", _PLAN: True}
-"""Marks a value that holds its own format and plan, because the plan is too large for the metadata."""
 _METADATA_BYTES_MAX = 16_384
 _enclosing = contextvars.ContextVar[tuple["Load", ...]]("ringhold_loads", default=())
 """The loads whose loaders have led to the code that is running."""
@@ -134,13 +132,13 @@ class Load:
         options = item_options(settings.ttl, settings.stale_ttl, self.tags, settings.backend, settings.strategy, settings.metadata)
         item: dict[str, Any] = {"key": self.name} | encode_value(data) | options
         is_guarded = plan or (self.variant and self.variant.is_required)
-        marks = given(**{FORMAT: (form or "json") + _GUARD if is_guarded else form, _PLAN: plan and base64.b64encode(_pack(plan)).decode()})
+        marks = given(**{FORMAT: (form or "json") + _GUARD if is_guarded else form, _PLAN: plan and _pack(plan)})
         if self.variant:
             marks |= self.variant.metadata(self.generation)
         if marks:
             item["metadata"] = item.get("metadata", {}) | marks
         if plan and len(encode_json(item["metadata"], errors="backslashreplace")) > _METADATA_BYTES_MAX:
-            item |= encode_value(_pack([data, form, plan])) | {"metadata": item["metadata"] | _PACKED}
+            raise Misfit("the record of its types does not fit into 16 KiB of metadata")
         # The cache refuses a lone surrogate, but the caller still gets the result.
         content = encode_json(item, errors="backslashreplace")
         return Loaded(self._decode(decode_json(content)), content)
@@ -148,11 +146,7 @@ class Load:
     def _decode(self, item: Mapping[str, Any]) -> Any:
         marks = item.get("metadata") or {}
         data, form, plan = decode_value(item), marks.get(FORMAT), marks.get(_PLAN)
-        if plan is True:
-            data, form, plan = _unpack(data)
-        elif plan:
-            plan = _unpack(base64.b64decode(plan))
-        return repair(self.settings.codec.decode(data, form and form.removesuffix(_GUARD)), plan)
+        return repair(self.settings.codec.decode(data, form and form.removesuffix(_GUARD)), plan and _unpack(plan))
 
     def result(self, item: Mapping[str, Any]) -> Any:
         """Decodes an item that another call has loaded. Raises `ForeignItem`."""
@@ -165,12 +159,12 @@ class Load:
         raise ForeignItem(replace(self, name=second_key(self.name, item, self.variant), variant=None, first=(self, item)))
 
 
-def _pack(data: object) -> bytes:
-    return zlib.compress(encode_json(data, errors="backslashreplace"))
+def _pack(plan: object) -> str:
+    return base64.b64encode(zlib.compress(encode_json(plan, errors="backslashreplace"))).decode()
 
 
-def _unpack(content: bytes) -> Any:
-    return decode_json(zlib.decompress(content))
+def _unpack(text: str) -> Any:
+    return decode_json(zlib.decompress(base64.b64decode(text)))
 
 
 def _cause(value: object, error: Exception) -> str:
