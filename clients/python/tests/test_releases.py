@@ -14,6 +14,8 @@ import pytest
 from harness import API_KEY, PATIENCE, URL, Connect, api, fail, until
 
 from ringhold_client import Client, LocalCache
+from ringhold_client._keys.code import fingerprint
+from ringhold_client._variants import digest
 
 MODULE = """
 import datetime
@@ -103,10 +105,97 @@ def test_copies_of_the_same_code_share_their_results(deploy: Deploy, old: str, n
     assert deploy()(7) == deploy(old, new, load=fail, **options)(7)
 
 
+SHOP = """
+from typing import List as Remote, TypeVar
+class Root(Remote[TypeVar('T')]):
+    FEE = 1
+    TOTAL = FEE * 2
+    def _query(self): return self._hook() + self.TOTAL
+    def _tax(self): return 3
+    def unused(self): return 4
+class Spare:
+    def _query(self): return 5
+class Base(Root[int]): pass
+class Shop(Base):
+    def _tax(self): return super()._tax()
+    def price(self): return self._query() + self._tax() + self.extra
+class Mixin:
+    def _hook(self): return 6
+class Outlet(Mixin, Shop):
+    def _tax(self): return 7
+Shop.extra = 8
+"""
+
+
+def mark(folder: Path, source: str, function: str = "price", module: str = "app") -> str:
+    """Returns the fingerprint of a function in a new file."""
+    path = folder / f"{len(list(folder.iterdir()))}.py"
+    path.write_text(source)
+    return fingerprint(eval(function, runpy.run_path(str(path), run_name=module)))
+
+
+@pytest.mark.parametrize(
+    ("source", "old", "new"),
+    [
+        ("if True:\n    def X(): return 1", "1", "2"),
+        ("if True: X = 1\nelse: X = 2", "True", "False"),
+        ("ON = True\nif ON: X = 1\nelse: X = 2", "True", "False"),
+        ("try: from os import sep as X\nexcept ImportError: X = None", "from os", "from ntpath"),
+        ("with memoryview(b'1') as view: X = view[0]", "1", "2"),
+        ("X = {}\nfor name in 'ab': X[name] = 1", "ab", "abc"),
+        ("N = 1\nif True:\n    def other(N): pass\n    def X(): return N", "1", "2"),
+        ("N = 1\ndef X(N=N): return N", "1", "2"),
+        ("X = {}\nX['de'] = 19", "19", "16"),
+        ("X = {}\nX.update(de=19)", "19", "16"),
+        ("X = [1, 2]\ndel X[0]", "0", "1"),
+        ("X = 0\nX += 1", "1", "2"),
+        ("X = 0\nX += 1\nX *= 2", "X += 1\nX *= 2", "X *= 2\nX += 1"),
+        ("class X: rates = {}\nX.rates['de'] = 19", "19", "16"),
+        ("import xml.dom\nX = xml", "xml.dom", "xml.sax"),
+        ("from math import *\nX = sqrt", "math", "cmath"),
+    ],
+)
+def test_any_statement_that_sets_a_global_changes_the_mark(tmp_path: Path, source: str, old: str, new: str) -> None:
+    source += "\ndef price(): return X"
+    assert mark(tmp_path, source) == mark(tmp_path, f"{source}\nif True: unused = 1") != mark(tmp_path, source.replace(old, new))
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("+ self.TOTAL", "- self.TOTAL"),
+        ("FEE = 1", "FEE = 0"),
+        ("return 3", "return 0"),
+        ("return 6", "return 0"),
+        ("return 7", "return 0"),
+        ("extra = 8", "extra = 0"),
+        ("Outlet(Mixin, Shop)", "Outlet(Shop, Mixin)"),
+        ("import List", "import Set"),
+    ],
+)
+def test_the_members_of_related_classes_change_the_mark(tmp_path: Path, old: str, new: str) -> None:
+    assert mark(tmp_path, SHOP, "Shop.price") != mark(tmp_path, SHOP.replace(old, new), "Shop.price")
+
+
+@pytest.mark.parametrize("old", ["return 4", "return 5"])
+def test_unused_members_and_unrelated_classes_leave_the_mark(tmp_path: Path, old: str) -> None:
+    source = SHOP.replace("Shop.extra = 8", "")
+    assert mark(tmp_path, source, "Shop.price") == mark(tmp_path, source.replace(old, "return 0"), "Shop.price")
+
+
+@pytest.mark.parametrize("module", ["profile", "statistics.views"])
+def test_a_module_with_the_name_of_a_standard_one_is_compared(tmp_path: Path, module: str) -> None:
+    assert mark(tmp_path, "def price(): return 1", module=module) != mark(tmp_path, "def price(): return 2", module=module)
+
+
+def test_only_the_names_of_standard_functions_count() -> None:
+    assert fingerprint(json.dumps, runpy.run_path, pickle.loads) == digest("json.dumps", "runpy.run_path", "_pickle.loads")
+
+
 def test_the_mark_of_a_function_is_the_same_everywhere(blocking: Client, deploy: Deploy) -> None:
     """Every version of Python must arrive at this mark."""
     price = deploy("-> object", "-> list[str | int | None | dict[datetime.date, tuple[int, ...]]]", key=lambda *_: "k")
-    assert price(7) and (item := blocking.get_item("k")) and item.metadata["ringhold_variant"] == "de33248cfeceae1c4b8905917f35599f"
+    assert price(7) and (item := blocking.get_item("k")) and item.metadata["ringhold_variant"] == "4d9c2f5e619b1321dd1763890a93d793"
 
 
 def test_code_without_a_source_text_is_told_apart(blocking: Client) -> None:

@@ -7,6 +7,7 @@ import ast
 import collections
 import functools
 import linecache
+import os
 import sys
 import types
 from collections.abc import Callable, Iterator
@@ -16,6 +17,7 @@ from .._variants import digest
 from .names import layers
 
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
+_STANDARD_FOLDER = os.path.dirname(getattr(ast, "__file__", ""))
 
 
 def fingerprint(*functions: Callable[..., Any]) -> str:
@@ -25,14 +27,20 @@ def fingerprint(*functions: Callable[..., Any]) -> str:
 def _texts(function: Any) -> Iterator[str]:
     for layer in layers(function):
         code = getattr(layer, "__code__", None) or getattr(type(layer).__call__, "__code__", None)
-        package = getattr(layer, "__globals__", {}).get("__name__", "").partition(".")[0]
         if isinstance(layer, functools.partial):
             yield from _texts(layer.func)
-        elif code and package not in sys.stdlib_module_names and package != "ringhold_client":
+        elif code and not _is_library(getattr(layer, "__globals__", {})):
             yield _of_code(id(code), code)
         elif not hasattr(layer, "__wrapped__"):
             # The standard library differs between versions of Python, so only its names count.
             yield f"{getattr(layer, '__module__', '')}.{getattr(layer, '__qualname__', '')}"
+
+
+def _is_library(scope: dict[str, Any]) -> bool:
+    """Whether these globals are of this package or the standard library. An application's module may have the name of a standard one."""
+    package = scope.get("__name__", "").partition(".")[0]
+    place = os.path.join(_STANDARD_FOLDER, package)
+    return package == "ringhold_client" or (package in sys.stdlib_module_names and (scope.get("__file__") or place).startswith(place))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -58,19 +66,27 @@ class _File:
         except SyntaxError:
             self._tree = ast.parse("")
         self._globals = _definitions(self._tree)
-        self._functions = collections.defaultdict[tuple[str, int], list[tuple[ast.AST, ast.AST]]](list)
-        """By name and first line, as a code object has them, the functions with their parents."""
-        for parent in ast.walk(self._tree):
-            for node in ast.iter_child_nodes(parent):
-                if isinstance(node, (*_FUNCTIONS, ast.Lambda)):
-                    first = [*getattr(node, "decorator_list", ()), node][0]
-                    self._functions[getattr(node, "name", "<lambda>"), first.lineno].append((node, parent))
+        self._classes = collections.defaultdict[str, list[ast.ClassDef]](list)
+        self._functions = collections.defaultdict[tuple[str, int], list[tuple[ast.AST, ast.ClassDef | None]]](list)
+        """By name and first line, as a code object has them, the functions with the classes that they are in."""
+        pending: list[tuple[ast.AST, ast.ClassDef | None]] = [(self._tree, None)]
+        for node, owner in pending:
+            if isinstance(node, ast.ClassDef):
+                self._classes[node.name].append(owner := node)
+            elif isinstance(node, (*_FUNCTIONS, ast.Lambda)):
+                first = [*getattr(node, "decorator_list", ()), node][0]
+                self._functions[getattr(node, "name", "<lambda>"), first.lineno].append((node, owner))
+            pending += [(child, owner) for child in ast.iter_child_nodes(node)]
 
     def texts(self, code: types.CodeType) -> list[str]:
         """Returns nothing if the file does not have the function."""
         found = self._functions.get((code.co_name, code.co_firstlineno), [])
-        members = _definitions(found[0][1]) if found and isinstance(found[0][1], ast.ClassDef) else {}
-        pending, texts = [node for node, _ in found], dict[ast.AST, str]()
+        family = self._family(found[0][1]) if found and found[0][1] else []
+        members, bases = _definitions(*family), [base for kind in family for base in kind.bases]
+        pending, texts = [node for node, _ in found], dict[Any, str]()
+        # Besides its members, a class depends on the imports of its bases and on statements such as `Shop.rate = 1`.
+        for name in {kind.name for kind in family}.union(*map(_names, bases)):
+            pending += [one for one in self._globals.get(name, ()) if not isinstance(one, ast.ClassDef)]
         while pending:
             if (node := pending.pop()) in texts:
                 continue
@@ -78,11 +94,27 @@ class _File:
             decorators = [one for one in getattr(node, "decorator_list", ()) if "cached(" not in self._text(one)]
             parts = [*decorators, *(child for child in ast.iter_child_nodes(node) if child not in getattr(node, "decorator_list", ()))]
             texts[node] = "\n".join(map(self._text, [*decorators, node]))
-            inner = [one for part in parts for one in ast.walk(part)]
-            names = {one.id for one in inner if isinstance(one, ast.Name)} - {one.arg for one in inner if isinstance(one, ast.arg)}
-            own = {one.attr for one in inner if isinstance(one, ast.Attribute) and getattr(one.value, "id", "") in ("self", "cls")}
+            names = {"*"}.union(*(_names(part) - _parameters(node, part) for part in parts))
+            own = {one.attr for part in parts for one in ast.walk(part) if isinstance(one, ast.Attribute) and _is_own(one.value)}
+            if not isinstance(node, _FUNCTIONS):
+                # A statement in a class names the other members directly.
+                own |= names
             pending += [one for table, used in ((self._globals, names), (members, own)) for name in used for one in table.get(name, ())]
-        return sorted(texts.values())
+        texts |= {base: self._text(base) for base in bases}
+        # The order of statements such as `RATE += 1` and `RATE *= 2` matters.
+        return [texts[node] for node in sorted(texts, key=lambda node: (node.lineno, node.col_offset))]
+
+    def _family(self, owner: ast.ClassDef) -> list[ast.ClassDef]:
+        """Returns the classes in which `self` may find a member: this one, its subclasses, and the base classes of all these."""
+        lineages = (self._lineage(kind) for kinds in self._classes.values() for kind in kinds)
+        return [*{kind for lineage in lineages if owner in lineage for kind in lineage}]
+
+    def _lineage(self, kind: ast.ClassDef) -> list[ast.ClassDef]:
+        lineage = [kind]
+        for one in lineage:
+            names = {getattr(part, "id", None) or getattr(part, "attr", "") for base in one.bases for part in ast.walk(base)}
+            lineage += [base for name in names for base in self._classes.get(name, ()) if base not in lineage]
+        return lineage
 
     def _text(self, node: Any) -> str:
         lines = self._lines[node.lineno - 1 : node.end_lineno]
@@ -93,16 +125,57 @@ class _File:
 _file = functools.lru_cache(maxsize=4)(_File)
 
 
-def _definitions(scope: ast.Module | ast.ClassDef) -> dict[str, list[ast.AST]]:
-    """Returns the statements of a module or a class by the names that they bind."""
+def _definitions(*scopes: ast.Module | ast.ClassDef) -> dict[str, list[ast.AST]]:
+    """Returns the statements of modules or classes by the names that they set. A block such as `if` counts whole, with its condition."""
     table = collections.defaultdict[str, list[ast.AST]](list)
-    for node in scope.body:
-        if isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
-            table[node.name].append(node)
-        elif isinstance(node, ast.Import | ast.ImportFrom):
-            for alias in node.names:
-                table[alias.asname or alias.name].append(node)
-        elif isinstance(node, ast.Assign | ast.AnnAssign):
-            for name in (one.id for one in ast.walk(node) if isinstance(one, ast.Name) and isinstance(one.ctx, ast.Store)):
+    for scope in scopes:
+        for node in scope.body:
+            for name in set(_targets(node)):
                 table[name].append(node)
     return table
+
+
+def _targets(node: ast.AST) -> Iterator[str]:
+    """Yields the names that a statement binds, or whose objects it changes, as `RATES["de"] = 19` and `RATES.update(de=19)` do."""
+    if isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
+        yield node.name
+    elif isinstance(node, ast.alias):
+        yield (node.asname or node.name).partition(".")[0]
+    elif isinstance(node, ast.Name | ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
+        yield _root(node)
+    elif isinstance(node, ast.Expr) and isinstance(node.value, ast.Call) and isinstance(node.value.func, ast.Attribute):
+        yield _root(node.value)
+    else:
+        for child in ast.iter_child_nodes(node):
+            yield from _targets(child)
+
+
+def _root(node: ast.AST) -> str:
+    """Returns the name with which an expression such as `a.b[0].c()` begins, if any."""
+    while isinstance(node, ast.Attribute | ast.Subscript | ast.Call):
+        node = node.func if isinstance(node, ast.Call) else node.value
+    return getattr(node, "id", "")
+
+
+def _is_own(node: ast.AST) -> bool:
+    """Whether an expression may be a method's object or class, as `self`, `self.__class__`, `type(self)` and `super()` are."""
+    if isinstance(node, ast.Attribute):
+        return node.attr == "__class__"
+    return _root(node) in (("type", "super") if isinstance(node, ast.Call) else ("self", "cls"))
+
+
+def _names(node: ast.AST) -> set[str]:
+    """Returns the names in a node, without the parameters of its functions."""
+    names, pending = set[str](), [(node, set[str]())]
+    for one, hidden in pending:
+        if isinstance(one, ast.Name) and one.id not in hidden:
+            names.add(one.id)
+        pending += [(child, hidden | _parameters(one, child)) for child in ast.iter_child_nodes(one)]
+    return names
+
+
+def _parameters(node: ast.AST, child: ast.AST) -> set[str]:
+    """Returns the parameters of a function that a child of it sees. Only the body sees any."""
+    if not isinstance(node, (*_FUNCTIONS, ast.Lambda)) or not (child is node.body or isinstance(child, ast.stmt)):
+        return set()
+    return {one.arg for one in ast.iter_child_nodes(node.args) if isinstance(one, ast.arg)}
