@@ -114,7 +114,7 @@ impl Serving<'_> {
                 Err(fault) => failures[at] = Some(Outcome::Failed(fault)),
             }
         }
-        let kept = self.put_rows(ops, rows, &mut failures).await;
+        let mut kept = self.put_rows(ops, rows, &mut failures).await;
         let removed = self.remove_first((ops, path), &stamps, removals, &mut failures).await;
         let mut outcomes = self.commit_in_engine(changes, &failures).await;
         if path == WritePath::Tiers {
@@ -131,6 +131,8 @@ impl Serving<'_> {
                 Stub::new(stamps[*at], tier, Kind::Json, b"null"),
             );
         }
+        // A committed change needs its row even if its last write has only read, or has found its condition unmet.
+        kept.retain(|at| matches!(outcomes[*at], Outcome::Failed(_)));
         let mut outcomes: Vec<Option<Outcome>> = outcomes.into_iter().map(Some).collect();
         removed.into_iter().for_each(|at| after_removal(&mut outcomes[at]));
         self.clean_up((ops, path), &stamps, &kept, &mut outcomes).await;

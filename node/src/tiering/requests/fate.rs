@@ -18,8 +18,6 @@ pub(super) enum Fate {
 /// record's row.
 pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate {
     match outcome {
-        // The last of several programs that share a row may only have read.
-        Outcome::Ran { .. } => Fate::Keep,
         _ if has_written(outcome) => Fate::Keep,
         // The row's value was computed from a record that has since been removed. Discard the row, and return `Busy` so
         // that the router retries the write.
