@@ -31,10 +31,9 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
     }
     if record.data_type.is_structure() {
         check_storable(context.info, record.strategy, STRUCTURES)?;
-        return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
+        return members(record.value).flatten().try_for_each(|member| check_member(context, &member));
     }
-    let allowance = context.info.allowance.as_ref().filter(|_| !context.ignores_quota);
-    allowance.map_or(Ok(()), |allowance| allowance.check_value(record.size()))
+    check_value_size(context, record.size())
 }
 
 /// Validates a change to a structure's members.
@@ -46,7 +45,7 @@ pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_
     if !fits {
         return Err(Fault::Malformed);
     }
-    edit.put.iter().try_for_each(|member| check_member(context.info, member))?;
+    edit.put.iter().try_for_each(|member| check_member(context, member))?;
     check_conditions(&edit.when)
 }
 
@@ -66,9 +65,14 @@ pub(crate) fn can_have_any_form(info: &SpaceInfo, strategy: Option<Strategy>) ->
 }
 
 /// Applies the namespace's limit on value size to a member's name and value.
-fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
-    let size = member.name.len().max(member.value.len()) as u64;
-    info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(size))
+fn check_member(context: &RequestContext<'_>, member: &Member<'_>) -> Result<(), Fault> {
+    check_value_size(context, member.name.len().max(member.value.len()) as u64)
+}
+
+#[inline]
+fn check_value_size(context: &RequestContext<'_>, size: u64) -> Result<(), Fault> {
+    let allowance = context.info.allowance.as_ref().filter(|_| !context.ignores_quota);
+    allowance.map_or(Ok(()), |allowance| allowance.check_value(size))
 }
 
 /// Checks a record's sizes.

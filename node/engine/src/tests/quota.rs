@@ -5,7 +5,9 @@ use ringhold_model::{
     cluster::Quota,
     config::{Backend, CacheConfig},
     key::OWN_NAMESPACE,
-    wire::{Action, Allotted, Fault, Ttl},
+    members::{self, Member},
+    value::Kind,
+    wire::{Action, Allotted, Fault, NewRecord, Ttl},
 };
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
@@ -127,6 +129,19 @@ fn the_value_size_quota_counts_only_the_value() {
     rig.put("k", b"0123456789");
     let outcome = rig.set("k", &New::value(b"01234567890"));
     assert_refused(&outcome, &Outcome::Failed(Fault::ValueTooLarge { bytes: 11, max: 10 }));
+}
+
+#[test]
+fn a_lowered_value_size_keeps_no_stored_structure_from_being_restored() {
+    let rig = limited(Quota { max_value_size: 10, ..Quota::default() });
+    let mut value = Vec::new();
+    members::append(&mut value, Member { name: b"field", value: b"01234567890" });
+    let record = NewRecord { data_type: Kind::Hash, ..New::value(&value).record() };
+    let request = |n| rig.request(rig.op("k", Action::Set { n, record: record.clone() }), false, n);
+    let too_large = Outcome::Failed(Fault::ValueTooLarge { bytes: 11, max: 10 });
+    assert_refused(&rig.engine.execute(&request(1), rig.now).outcomes[0], &too_large);
+    let restored = rig.engine.restore(&request(2), rig.now);
+    assert!(matches!(restored[..], [Outcome::Stored { .. }]), "{restored:?}");
 }
 
 #[test]
