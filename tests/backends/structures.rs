@@ -218,6 +218,46 @@ async fn a_structure_that_its_backend_cannot_hold_is_refused_before_it_changes()
         let refusal = client.call_with(&["RPUSH", "large", &value]).await;
         assert!(refusal.contains("1048576"), "{strategy}: {refusal}");
         assert_eq!(client.call("LLEN large").await, "1");
+        let replies = client.pipeline(&format!("RPUSH large small\nRPUSH large {value}")).await;
+        assert!(replies[0] == "2" && replies[1].contains("1048576"), "{strategy}: {replies:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_command_leaves_the_row_of_the_writes_before_it() {
+    let mut cluster = start(1, on_disk("database"), "memory", "write_through").await;
+    let replies = connect(&cluster).await.pipeline("HSET cart lamp 1\nSADD cart desk").await;
+    assert!(replies[0] == "1" && replies[1].contains("WRONGTYPE"), "{replies:?}");
+    kill_all(&mut cluster);
+    restart_all(&mut cluster).await;
+    assert_eq!(connect(&cluster).await.call("HGET cart lamp").await, "1");
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn a_refused_command_leaves_a_hash_whose_field_has_just_expired() {
+    let server = Server::redis().await;
+    let cluster = start(1, server.settings.clone(), "redis", "lru").await;
+    let mut client = connect(&cluster).await;
+    for key in 0..20 {
+        expect(&mut client, &format!("HSET {key} a 1 b 2 => 2\nHPEXPIRE {key} 1 FIELDS 1 a => [1]")).await;
+        assert!(client.call(&format!("INCR {key}")).await.contains("WRONGTYPE"));
+        assert_eq!(client.call(&format!("HGET {key} b")).await, "2");
+    }
+}
+
+#[tokio::test]
+async fn a_pipeline_gets_every_value_that_it_removes() {
+    const KEYS: usize = 80;
+    let cluster = start(1, on_disk("database"), "memory", "write_through").await;
+    let (mut client, value) = (connect(&cluster).await, "x".repeat(900_000));
+    for key in 0..KEYS {
+        assert_eq!(client.call_with(&["RPUSH", &key.to_string(), &value]).await, "1");
+    }
+    for (command, rest) in [("LINDEX", "0"), ("LPOP", "")] {
+        let commands: Vec<_> = (0..KEYS).map(|key| format!("{command} {key} {rest}")).collect();
+        let replies = client.pipeline(&commands.join("\n")).await;
+        assert_eq!(replies.iter().find(|reply| **reply != value), None, "{command}");
     }
 }
 

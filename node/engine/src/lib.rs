@@ -62,6 +62,7 @@ pub use self::{
     compression::Trained,
     operations::{
         change::StagedChange,
+        context::Spent,
         decisions::{PreparedKey, StoredDecision},
         deferred::Deferred,
         interrupted::Interrupted,

@@ -127,6 +127,10 @@ impl Engine {
         let Ok(outcome) = (Stage { engine: self, context, op, staged: &mut staged }).apply_action(None) else {
             return false;
         };
+        // Without an effect, the replicas would not learn the results, and a retry after a failover would repeat a write.
+        if change.staged.has_effect() && !staged.has_effect() {
+            return false;
+        }
         change.staged = staged;
         change.writes.push(self.staged_write(context, id, outcome));
         true

@@ -1,6 +1,13 @@
 //! The state that the operations of one request share, and the commits that their responses wait for.
 
-use std::{cell::Cell, sync::Arc, time::Duration};
+use std::{
+    cell::Cell,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use ringhold_model::{
     OpId, RouterId, Version,
@@ -55,6 +62,35 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) lookups: Cell<Lookups>,
     /// The work of the current operation.
     pub(crate) work: Work,
+}
+
+/// What a request's programs have used of its limits. The node keeps it between the steps of a request for stored items.
+#[derive(Debug, Default)]
+pub struct Spent {
+    reply_bytes: AtomicUsize,
+    script_time_ns: AtomicU64,
+}
+
+impl Spent {
+    /// Runs `act` with these amounts in its context, and keeps what it has added.
+    pub(super) fn within<T>(&self, context: &RequestContext<'_>, act: impl FnOnce() -> T) -> T {
+        context.reply_bytes.set(self.reply_bytes.load(Relaxed));
+        context.script_time.set(Duration::from_nanos(self.script_time_ns.load(Relaxed)));
+        let result = act();
+        self.reply_bytes.store(context.reply_bytes.get(), Relaxed);
+        self.script_time_ns.store(context.script_time.get().as_nanos() as u64, Relaxed);
+        result
+    }
+
+    /// Returns the total size of the replies.
+    pub(super) fn reply_bytes(&self) -> usize {
+        self.reply_bytes.load(Relaxed)
+    }
+
+    /// Sets the total size of the replies, which includes those of the items in memory.
+    pub fn set_reply_bytes(&self, bytes: usize) {
+        self.reply_bytes.store(bytes, Relaxed);
+    }
 }
 
 /// Registers the commits that one operation's response must wait for.

@@ -26,7 +26,7 @@ mod change_commit;
 pub(super) mod check;
 mod claim;
 mod commit;
-mod context;
+pub(super) mod context;
 pub(super) mod decisions;
 pub(super) mod deferred;
 mod delete;

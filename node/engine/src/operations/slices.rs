@@ -6,7 +6,7 @@
 use ringhold_model::wire::{Action, Fault, Pick, PointOp, PointOptions, PointRequest, Step};
 
 use super::{
-    context::{RequestContext, Waits},
+    context::{RequestContext, Spent, Waits},
     deferred::Deferred,
     work::{Place, Work, is_expensive},
 };
@@ -61,6 +61,11 @@ impl Execution {
     /// Returns a new execution with the same options and the same place in a queue, for some of the operations.
     pub fn for_part(&self) -> Self {
         Self { waited: self.waited, is_warm_up: self.is_warm_up, ..Self::default() }
+    }
+
+    /// Counts the replies that earlier parts of the request have produced.
+    pub fn after(self, spent: &Spent) -> Self {
+        Self { reply_bytes: spent.reply_bytes(), ..self }
     }
 
     /// Returns whether any operation has its final outcome.

@@ -19,7 +19,7 @@ use ringhold_model::{
 
 use super::{
     change::StagedChange,
-    context::{RequestContext, Waits},
+    context::{RequestContext, Spent, Waits},
     draft::Derived,
     overwrite::Overwrite,
     slices::Execution,
@@ -42,6 +42,8 @@ pub struct KeyWrite<'a> {
     pub frame: &'a PointFrame<()>,
     /// The write.
     pub op: &'a PointOp<'a>,
+    /// What the request has used of its limits.
+    pub spent: &'a Spent,
 }
 
 impl KeyWrite<'_> {
@@ -65,6 +67,13 @@ impl Engine {
         (slot.block().absent().is_some() && shard.is_live(slot, now.mono_ms)).then(|| Item::of(slot, info, now))
     }
 
+    /// Returns the size of a key's value, of which a change makes several copies.
+    pub fn value_size(&self, location: RecordLocation, key: &str, now: Now) -> u64 {
+        let view = self.view.load();
+        let found = view.space(location.namespace, location.backend).zip(self.find(location, key.as_bytes()));
+        found.map_or(0, |(info, (shard, at))| Item::of(shard.slots.get(at), info, now).info().size)
+    }
+
     /// Converts an item with the value from its row into the form in which it is staged.
     ///
     /// # Errors
@@ -76,7 +85,14 @@ impl Engine {
     }
 
     /// Completes a read that had found only a stub, now that `outcome` has the value from the row.
-    pub fn finish_read(&self, request: &PointRequest<'_>, op: &PointOp<'_>, outcome: &mut Outcome, now: Now) {
+    pub fn finish_read(
+        &self,
+        request: &PointRequest<'_>,
+        op: &PointOp<'_>,
+        outcome: &mut Outcome,
+        spent: &Spent,
+        now: Now,
+    ) {
         if let Outcome::Hit(item) = outcome {
             *outcome = item.clone().without_due_fields(now).map_or(Outcome::Miss, Outcome::Hit);
         }
@@ -84,7 +100,7 @@ impl Engine {
             if op.action.is_access() && matches!(outcome, Outcome::Hit(_)) {
                 context.info.seen_rows.hits.fetch_add(1, Relaxed);
             }
-            self.evaluate_read(&context, op, outcome);
+            spent.within(&context, || self.evaluate_read(&context, op, outcome));
             Ok(())
         });
         if let Err(fault) = evaluated {
@@ -123,16 +139,19 @@ impl Engine {
         let (first, rest) = writes.split_first().ok_or(Fault::Malformed)?;
         self.with_context(first.frame, now, |context| {
             let context = RequestContext { loaded: Some(loaded), ..context };
-            let mut change = match self.begin_change(&context, first.op, None)? {
+            let mut change = match first.spent.within(&context, || self.begin_change(&context, first.op, None))? {
                 Break(_) => return Ok(None),
                 Continue(change) => change,
             };
-            // Listeners expect an event for each command.
-            let may_share = first.may_share() && !self.shared.ranges.feed.is_recording();
+            // Listeners expect an event for each command, and the replicas of the previous release an effect for each.
+            let may_share =
+                first.may_share() && context.info.stores_structures && !self.shared.ranges.feed.is_recording();
             for write in rest.iter().take_while(|write| may_share && write.may_share()) {
                 let PointFrame { router, lowest_open, retry, .. } = *write.frame;
                 let context = RequestContext { router, lowest_open, retry, ..context.clone() };
-                if !change.has_room() || !self.extend_change(&context, write.op, &mut change) {
+                if !change.has_room()
+                    || !write.spent.within(&context, || self.extend_change(&context, write.op, &mut change))
+                {
                     break;
                 }
             }

@@ -36,6 +36,7 @@ mod reservations;
 mod retries;
 pub(super) mod rig;
 mod scripts;
+mod shared_changes;
 mod shared_removals;
 mod sharing;
 mod slices;

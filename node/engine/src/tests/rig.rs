@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 
 use crate::{
-    Block, Engine, Executed, Item, KeyWrite, Now, Options, Outcome, Page, StagedChange, WalkLimits,
+    Block, Engine, Executed, Item, KeyWrite, Now, Options, Outcome, Page, Spent, StagedChange, WalkLimits,
     policy::{self, UNCACHED},
     records::stub,
 };
@@ -243,7 +243,7 @@ impl Rig {
         loaded: Option<Item>,
         kept: (Form, &[u8]),
     ) -> Result<Option<StagedChange>, Fault> {
-        let write = KeyWrite { frame: &self.request(op.clone(), false, 1).with_ops(()), op };
+        let write = KeyWrite { frame: &self.request(op.clone(), false, 1).with_ops(()), op, spent: &Spent::default() };
         let Some(mut change) = self.engine.stage_change(&[write], loaded.as_slice(), self.now)? else {
             return Ok(None);
         };
@@ -252,7 +252,7 @@ impl Rig {
 
     /// Commits the change that [`Rig::stage`] has returned for `op`.
     pub(super) fn commit(&self, op: &PointOp<'_>, change: &mut StagedChange) -> Outcome {
-        let write = KeyWrite { frame: &self.request(op.clone(), false, 1).with_ops(()), op };
+        let write = KeyWrite { frame: &self.request(op.clone(), false, 1).with_ops(()), op, spent: &Spent::default() };
         self.engine.commit_change(write, change, self.now).outcomes.remove(0)
     }
 

@@ -17,18 +17,39 @@ use super::{
     fault_behind, is_write,
     plan::Intent,
     rows::{filled, peek},
-    sharing::Turn,
+    sharing::{TakenRequest, Turn},
 };
 
+/// The total size of the values from which a round takes no further key. It holds each in about three forms at once.
+const ROUND_BYTES_MAX: u64 = 8 << 20;
+
 /// The writes to one key, in order, and the outcomes of the first ones.
+#[derive(Default)]
 struct Queue<'a> {
     writes: Vec<KeyWrite<'a>>,
     outcomes: Vec<Outcome>,
+    /// The writes before this position share no change, because they have been refused together.
+    alone_until: usize,
 }
 
 impl<'a> Queue<'a> {
     fn open(&self) -> &[KeyWrite<'a>] {
         &self.writes[self.outcomes.len()..]
+    }
+
+    /// Returns the writes that may share the next change.
+    fn next(&self) -> &[KeyWrite<'a>] {
+        if self.outcomes.len() < self.alone_until { &self.open()[..1] } else { self.open() }
+    }
+
+    /// Records the outcomes of a change, unless it was refused for a size that only some of its writes may have caused.
+    fn finish_change(&mut self, outcomes: Vec<Outcome>) {
+        match outcomes[..] {
+            [_, .., Outcome::Failed(Fault::TooLarge { .. } | Fault::OverQuota(_))] => {
+                self.alone_until = self.outcomes.len() + outcomes.len();
+            }
+            _ => self.advance(outcomes),
+        }
     }
 
     /// Records the outcomes of the next writes. After one that will be retried, the others of its request fail too.
@@ -39,6 +60,16 @@ impl<'a> Queue<'a> {
         let count = self.open().iter().take_while(|write| std::ptr::eq(write.frame, frame)).count();
         self.outcomes.extend(std::iter::repeat_n(Outcome::Failed(fault), count));
     }
+}
+
+/// Returns how many of the first keys, whose values have these sizes, one round takes.
+fn round_len(sizes: impl Iterator<Item = u64>) -> usize {
+    let mut total = 0;
+    let fits = |size: &u64| {
+        total += size;
+        total - size < ROUND_BYTES_MAX
+    };
+    sizes.take_while(fits).count()
 }
 
 impl Serving<'_> {
@@ -59,13 +90,13 @@ impl Serving<'_> {
         for op in ops {
             let at = *by_key.entry(op.key).or_insert(queues.len());
             if at == queues.len() {
-                queues.push(Queue { writes: Vec::new(), outcomes: Vec::new() });
+                queues.push(Queue::default());
             }
-            queues[at].writes.push(KeyWrite { frame: &frame, op });
+            queues[at].writes.push(KeyWrite { frame: &frame, op, spent: &self.spent });
             places.push(at);
         }
-        for (frame, ops) in &other_requests {
-            queues[0].writes.extend(ops.iter().map(|op| KeyWrite { frame, op }));
+        for TakenRequest { frame, ops, spent } in &other_requests {
+            queues[0].writes.extend(ops.iter().map(|op| KeyWrite { frame, op, spent }));
         }
         self.run_rounds(&mut queues, &frame, &execution, decline_at).await;
         let mut outcomes: Vec<_> = queues.into_iter().map(|queue| queue.outcomes.into_iter()).collect();
@@ -96,10 +127,13 @@ impl Serving<'_> {
                 }
                 continue;
             }
+            let now = self.tiering.base.clock.now();
+            let ops = open.iter().map(|queue| queue.open()[0].op);
+            open.truncate(round_len(ops.map(|op| self.engine.value_size(self.location(op), op.key, now))));
             let loaded = self.load_for_staging(&open.iter().map(|queue| queue.open()[0].op).collect::<Vec<_>>()).await;
             let (mut staged, mut owners) = (Vec::new(), Vec::new());
             for (at, (queue, loaded)) in open.iter_mut().zip(loaded).enumerate() {
-                match self.stage(queue.open(), loaded, execution).await {
+                match self.stage(queue.next(), loaded, execution).await {
                     Ok(change) => {
                         staged.push(change);
                         owners.push(at);
@@ -108,7 +142,7 @@ impl Serving<'_> {
                 }
             }
             for (at, outcomes) in owners.into_iter().zip(self.commit(staged).await) {
-                open[at].advance(outcomes);
+                open[at].finish_change(outcomes);
             }
         }
     }
@@ -136,7 +170,7 @@ impl Serving<'_> {
     }
 
     /// Returns the outcome of a write that has been applied before. Its first attempt may not have reached the disks.
-    async fn repeat(&self, KeyWrite { frame, op }: KeyWrite<'_>) -> Outcome {
+    async fn repeat(&self, KeyWrite { frame, op, .. }: KeyWrite<'_>) -> Outcome {
         let intent = match self.presence(op) {
             Presence::InTiers(strategy) => Intent::Store(Some(strategy)),
             Presence::Plain => Intent::Store(None),
@@ -197,6 +231,18 @@ impl Serving<'_> {
         match self.space.locks(WritePath::Behind).local_row {
             true => self.local_key(op).read_locked(self.store, self.deadline).await,
             false => self.local_key(op).read(self.store, self.deadline).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_takes_a_bounded_size_of_values_but_at_least_one() {
+        for (size, count) in [(100, 1_000), (1 << 20, 8), (32 << 20, 1)] {
+            assert_eq!(round_len(std::iter::repeat_n(size, 1_000)), count, "{size}");
         }
     }
 }

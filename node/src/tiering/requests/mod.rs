@@ -19,7 +19,7 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_backends::{RowKey, Stamp};
-use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome};
+use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome, Spent};
 use ringhold_model::{
     ClusterId, Version,
     config::{Backend, Strategy},
@@ -77,6 +77,8 @@ struct Serving<'a> {
     terms: Terms,
     space: Space,
     awaited: Mutex<Awaited<'a>>,
+    /// Another request shares this when it executes this one's writes.
+    spent: Arc<Spent>,
 }
 
 /// The way in which an operation is served. Adjacent operations that take the same way form a batch.
@@ -129,8 +131,15 @@ pub(crate) async fn load(
     outcomes: &mut [Outcome],
     terms: Terms,
 ) -> Result<(), Fault> {
-    serving(tiering, engine, request, terms)?.complete_reads(&request.ops, outcomes).await;
+    let serving = serving(tiering, engine, request, terms)?;
+    serving.spent.set_reply_bytes(reply_bytes(outcomes));
+    serving.complete_reads(&request.ops, outcomes).await;
     Ok(())
+}
+
+/// Returns the total size of the programs' replies.
+fn reply_bytes(outcomes: &[Outcome]) -> usize {
+    outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 }).sum()
 }
 
 /// Returns the fault for the operations that follow one with this outcome on the same key, or `None` if they may be executed.
@@ -173,6 +182,7 @@ fn serving<'a>(
         terms,
         space,
         awaited: Mutex::default(),
+        spent: Arc::default(),
     })
 }
 
@@ -188,7 +198,7 @@ impl Serving<'_> {
         // The keys on which an operation has failed and will be retried. Later operations on those keys fail too, so
         // that the retry applies them in order.
         let mut blocked: HashMap<u64, Fault> = HashMap::new();
-        let mut rest = &self.request.ops[..];
+        let (mut rest, mut replied) = (&self.request.ops[..], 0);
         let mut superseded = self.engine.superseded(self.request);
         while let Some(first) = rest.first() {
             if let Some(outcome) = superseded.remove(&outcomes.len()) {
@@ -212,6 +222,8 @@ impl Serving<'_> {
                 None => self.write_in_turn(part, route, decline_at).await,
             };
             blocked.extend(part.iter().zip(&done).filter_map(|(op, outcome)| Some((op.hash, fault_behind(outcome)?))));
+            replied += reply_bytes(&done);
+            self.spent.set_reply_bytes(replied);
             outcomes.extend(done);
             rest = after;
         }
@@ -270,7 +282,7 @@ impl Serving<'_> {
             };
             Uncommitted { outcomes, commits: Vec::new() }
         };
-        let first = attempt(ops.to_vec(), Execution::with(self.terms.options)).await;
+        let first = attempt(ops.to_vec(), Execution::with(self.terms.options).after(&self.spent)).await;
         self.tiering
             .executor
             .waiting
@@ -316,8 +328,13 @@ impl Serving<'_> {
     /// Executes operations that may wait for held keys. The caller must not hold the keys' locks.
     async fn execute_in_turn(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let request = self.request_with(ops.to_vec());
-        let executed =
-            slices::execute(&self.tiering.executor, self.engine, &request, Execution::with(self.terms.options)).await;
+        let executed = slices::execute(
+            &self.tiering.executor,
+            self.engine,
+            &request,
+            Execution::with(self.terms.options).after(&self.spent),
+        )
+        .await;
         self.tiering.executor.waiting.finish(&self.tiering.executor, self.engine, &request, executed, self.terms).await
     }
 

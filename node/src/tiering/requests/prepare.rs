@@ -25,7 +25,7 @@ impl Serving<'_> {
 
     fn check_commit(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (frame, now) = (self.request.with_ops(()), self.tiering.base.clock.now());
-        let change = self.engine.staged_under_hold(KeyWrite { frame: &frame, op }, now)?;
+        let change = self.engine.staged_under_hold(KeyWrite { frame: &frame, op, spent: &self.spent }, now)?;
         let intent = change.plain().map_or(Intent::Remove, |block| Intent::Store(block.strategy()));
         let path = self.write_path(op, intent);
         let stores_row = path != WritePath::Memory && intent != Intent::Remove;

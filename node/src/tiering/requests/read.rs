@@ -27,7 +27,13 @@ impl Serving<'_> {
         self.load(ops, outcomes).await;
         self.read_rows(ops, outcomes).await;
         for (at, _) in stubs {
-            self.engine.finish_read(self.request, &ops[at], &mut outcomes[at], self.tiering.base.clock.now());
+            self.engine.finish_read(
+                self.request,
+                &ops[at],
+                &mut outcomes[at],
+                &self.spent,
+                self.tiering.base.clock.now(),
+            );
         }
         for at in uncounted {
             self.engine.count_loaded(self.request, &ops[at], &outcomes[at], self.tiering.base.clock.now());

@@ -4,12 +4,15 @@
 use std::{
     collections::BTreeMap,
     pin::pin,
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use futures_util::FutureExt as _;
 use parking_lot::Mutex;
-use ringhold_engine::{KeyWrite, Outcome, RecordLocation};
+use ringhold_engine::{KeyWrite, Outcome, RecordLocation, Spent};
 use ringhold_model::wire::{Fault, PointFrame, PointOp, PointRequest, encode};
 use tokio::sync::{MutexGuard, oneshot};
 
@@ -34,12 +37,20 @@ struct Waiting {
     /// The encoded request, and the number of its operations.
     body: Vec<u8>,
     count: usize,
+    spent: Arc<Spent>,
     done: oneshot::Sender<(Vec<Outcome>, Option<DiskWait>)>,
 }
 
 /// The requests that another one has taken over.
 #[derive(Default)]
 pub(super) struct Taken(Vec<Waiting>);
+
+/// One of those requests, decoded.
+pub(super) struct TakenRequest<'a> {
+    pub frame: PointFrame<()>,
+    pub ops: Vec<PointOp<'a>>,
+    pub spent: &'a Spent,
+}
 
 /// The end of a request's wait for its keys.
 pub(super) enum Turn<'a> {
@@ -86,9 +97,12 @@ impl Drop for Place<'_> {
 }
 
 impl Taken {
-    pub(super) fn requests(&self) -> Vec<(PointFrame<()>, Vec<PointOp<'_>>)> {
-        let read = |body| PointRequest::read_next(body).expect("this node has encoded the request").0;
-        self.0.iter().map(|waiting| read(&waiting.body)).map(|request| (request.with_ops(()), request.ops)).collect()
+    pub(super) fn requests(&self) -> Vec<TakenRequest<'_>> {
+        let requests = self.0.iter().map(|waiting| {
+            let (request, _) = PointRequest::read_next(&waiting.body).expect("this node has encoded the request");
+            TakenRequest { frame: request.with_ops(()), ops: request.ops, spent: &waiting.spent }
+        });
+        requests.collect()
     }
 
     /// Hands each request its outcomes, and tells it what its response must wait for.
@@ -104,7 +118,8 @@ impl Serving<'_> {
     pub(super) async fn await_turn(&self, ops: &[PointOp<'_>]) -> Turn<'_> {
         let failed = |fault| Turn::Over(vec![Outcome::Failed(fault); ops.len()]);
         let (mut lock, frame) = (pin!(self.lock(ops, WritePath::Behind)), self.request.with_ops(()));
-        if !ops.iter().all(|op| op.key == ops[0].key && KeyWrite { frame: &frame, op }.may_share()) {
+        if !ops.iter().all(|op| op.key == ops[0].key && KeyWrite { frame: &frame, op, spent: &self.spent }.may_share())
+        {
             return lock.await.map_or_else(failed, |locks| Turn::Own(locks, Taken::default()));
         }
         let (all, key) = (&self.tiering.waiting_changes, (self.location(&ops[0]), ops[0].key.into()));
@@ -115,7 +130,13 @@ impl Serving<'_> {
         }
         let Ok(body) = encode(&frame.with_ops(ops)) else { return failed(Fault::Malformed) };
         let (ticket, (done, mut response)) = (all.last_ticket.fetch_add(1, Relaxed), oneshot::channel());
-        all.by_key.lock().entry(key.clone()).or_default().push(Waiting { ticket, body, count: ops.len(), done });
+        all.by_key.lock().entry(key.clone()).or_default().push(Waiting {
+            ticket,
+            body,
+            count: ops.len(),
+            spent: self.spent.clone(),
+            done,
+        });
         let place = Place { all, key: &key, ticket };
         let response = tokio::select! {
             biased;
