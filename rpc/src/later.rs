@@ -19,7 +19,7 @@ use ringhold_model::wire::Fault;
 use tokio::{runtime::Handle, time::Instant};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::{deadline::Deadline, overload::Queueing, serve::LaterReply};
+use crate::{deadline::Deadline, fair::Share, overload::Queueing, serve::LaterReply};
 
 /// The id of a call, its deadline, and how its response waits for a full link.
 pub(crate) type Addressee = (u64, Deadline, Queueing);
@@ -31,6 +31,8 @@ type FinishedCall = (Addressee, Result<Vec<u8>, Fault>);
 #[derive(Default)]
 pub(crate) struct DeferredResponses {
     all: FuturesUnordered<DeferredResponse>,
+    /// The calls that are not polled for now, because their tenants' responses take too much memory.
+    paused: Vec<DeferredResponse>,
     /// The abort handles of the long-running calls, by call id. A caller that drops such a call sends a cancellation,
     /// which aborts the call here.
     cancellable: HashMap<u64, AbortHandle>,
@@ -50,11 +52,11 @@ struct DeferredResponse {
 
 impl DeferredResponses {
     pub(crate) fn len(&self) -> usize {
-        self.all.len()
+        self.all.len() + self.paused.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.all.is_empty()
+        self.all.is_empty() && self.paused.is_empty()
     }
 
     /// Returns when to call [`DeferredResponses::expire`]. That is one timer tick after the earliest deadline, so that
@@ -74,6 +76,23 @@ impl DeferredResponses {
         self.all.push(DeferredResponse { id, deadline, queueing, reply, is_expired: false, waker: None });
     }
 
+    /// Stops polling a tenant's calls, so that they build no responses.
+    #[cold]
+    pub(crate) fn pause(&mut self, share: Share) {
+        for mut deferred in mem::take(&mut self.all) {
+            deferred.waker = None;
+            if deferred.queueing.share == share { self.paused.push(deferred) } else { self.all.push(deferred) }
+        }
+    }
+
+    /// Polls the paused calls again.
+    #[inline]
+    pub(crate) fn resume(&mut self) {
+        if !self.paused.is_empty() {
+            self.all.extend(self.paused.drain(..));
+        }
+    }
+
     /// Cancels a call that may take long. Returns false if there is no such call with this id.
     pub(crate) fn cancel(&mut self, id: u64) -> bool {
         self.cancellable.remove(&id).inspect(AbortHandle::abort).is_some()
@@ -83,7 +102,7 @@ impl DeferredResponses {
     /// If that worker is late, such a call may [expire](Self::expire) before a timeout inside it fires.
     #[cold]
     pub(crate) fn finish_on(&mut self, runtime: &Handle) {
-        for deferred in &mut self.all {
+        for deferred in self.all.iter_mut().chain(&mut self.paused) {
             let reply = mem::replace(&mut deferred.reply, Box::pin(pending()));
             let task = AbortOnDropHandle::new(runtime.spawn(reply));
             deferred.reply = Box::pin(async { task.await.unwrap_or(Err(Fault::Unknown)) });
@@ -112,12 +131,13 @@ impl DeferredResponses {
         if self.earliest.is_none_or(|earliest| passed < earliest) {
             return;
         }
-        for deferred in self.all.iter_mut().filter(|deferred| deferred.deadline.instant() <= passed) {
+        let all = self.all.iter_mut().chain(&mut self.paused);
+        for deferred in all.filter(|deferred| deferred.deadline.instant() <= passed) {
             deferred.is_expired = true;
             deferred.waker.take().into_iter().for_each(Waker::wake);
         }
-        self.earliest =
-            self.all.iter().filter(|deferred| !deferred.is_expired).map(|deferred| deferred.deadline.instant()).min();
+        let all = self.all.iter().chain(&self.paused);
+        self.earliest = all.filter(|deferred| !deferred.is_expired).map(|deferred| deferred.deadline.instant()).min();
     }
 }
 

@@ -204,6 +204,9 @@ impl<S: Stream> Session<S> {
 
     /// Appends the deferred responses that have finished to the send buffer.
     fn collect_deferred(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.holds_too_much() {
+            self.deferred.resume();
+        }
         while !self.is_full()
             && let Some((call @ (id, ..), reply)) = self.deferred.next_ready(cx)
         {

@@ -29,7 +29,8 @@ const ROOM_TIME: Duration = Duration::from_millis(100);
 const ROOM_BYTES_MIN: usize = 128 << 10;
 /// A smaller write says nothing about the room, and does not read the clock.
 const MEASURED_BYTES_MIN: usize = 16 << 10;
-/// The waiting responses may have this multiple of the send buffer's limit. Above that, they are finished before new ones are made.
+/// The waiting responses may have this multiple of the send buffer's limit. Above that, they are finished before their tenants
+/// get new ones. Above twice that, no tenant gets a new one.
 const HELD_FACTOR: usize = 8;
 
 /// A request or response that waits for room on the link.
@@ -52,10 +53,11 @@ pub(super) struct Response {
 impl<S: Stream> Session<S> {
     /// Returns whether so many response bytes are unsent that no more may be added.
     pub(super) const fn is_full(&self) -> bool {
-        self.pipe.unsent() > self.limits.reply_bytes_max || self.holds_too_much()
+        self.pipe.unsent() > self.limits.reply_bytes_max
+            || self.held_bytes / (2 * HELD_FACTOR) > self.limits.reply_bytes_max
     }
 
-    const fn holds_too_much(&self) -> bool {
+    pub(super) const fn holds_too_much(&self) -> bool {
         self.held_bytes / HELD_FACTOR > self.limits.reply_bytes_max
     }
 
@@ -122,6 +124,9 @@ impl<S: Stream> Session<S> {
     pub(super) fn enqueue_response(&mut self, (id, deadline, queueing): Addressee, pieces: VecDeque<Bytes>) {
         let total = pieces.iter().map(Bytes::len).sum();
         self.held_bytes += total;
+        if self.holds_too_much() {
+            self.deferred.pause(queueing.share);
+        }
         let waiter = Response { id, deadline, queueing, pieces, left: total, total }.into_waiter();
         self.waiting.insert(queueing, waiter, |other| !other.has_begun);
     }
