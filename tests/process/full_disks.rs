@@ -180,6 +180,31 @@ async fn the_reserves_for_raft_and_for_a_reboot_hold_on_ext4_xfs_and_btrfs() {
 
 #[tokio::test]
 #[ignore = "needs root"]
+async fn stored_items_leave_room_for_the_save_of_those_in_memory() {
+    let (mut fleet, _volumes) = start_on(|_, folder| Volume::mount(folder, 128), true).await;
+    let (api, pages) = (fleet.api(), fleet.api().in_namespace("pages"));
+    for key in 0..100 {
+        api.set(&format!("session:{key}"), json!("v".repeat(500_000))).await;
+    }
+    pages.patch("/api/cache/config?backend=file", &json!({"max_memory": 0})).await.ok();
+    cli(&fleet, "cluster maintenance on");
+    let page = |key: usize| json!({"key": format!("k{key}"), "value": "v".repeat(500_000), "backend": "file"});
+    let mut count = 0;
+    while count < 1_000 && pages.post("/api/cache/set", &page(count)).await.status == 200 {
+        count += 1;
+    }
+    assert!((41..1_000).contains(&count), "{count} items fit");
+    fleet.terminate_together(&[0, 1, 2]);
+    fleet.start_nodes(&[0, 1, 2]);
+    for number in 0..3 {
+        fleet.wait_ready(number).await;
+    }
+    fleet.wait_settled().await;
+    assert_eq!(api.get("/api/cache/keys?pattern=session:*").await.ok()["total_keys"], 100);
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
 async fn small_files_leave_inodes_for_the_node() {
     let (fleet, volumes) = start().await;
     volumes.iter().for_each(|volume| volume.remount("nr_inodes=400"));
@@ -227,8 +252,8 @@ async fn a_node_whose_share_outgrows_its_disk_holds_what_fits_until_the_disk_gro
 
 #[tokio::test]
 #[ignore = "needs root"]
-async fn a_removed_nodes_files_go_when_their_room_is_needed_unless_a_range_was_reset() {
-    let rejoin = async |replicas: u8| {
+async fn a_removed_nodes_files_go_when_their_room_is_needed_unless_they_may_have_an_only_copy() {
+    let rejoin = async |replicas: u8, earlier_copy: Option<&str>| {
         let (mut fleet, volumes) = start_on(|_, folder| Volume::mount(folder, 128), false).await;
         let (api, data, id) = (fleet.api(), fleet.members[2].data.clone(), fleet.id(2).await);
         api.patch("/api/cluster/settings", &json!({"replication_factor": replicas})).await.ok();
@@ -241,6 +266,7 @@ async fn a_removed_nodes_files_go_when_their_room_is_needed_unless_a_range_was_r
         })
         .await;
         let cluster = u64::from_str_radix(fleet.cluster().await["cluster"].as_str().unwrap(), 16).unwrap();
+        earlier_copy.into_iter().for_each(|name| fs::write(data.join(name), "rows").unwrap());
         let removed = ringhold_raft::set_aside(&data, ClusterId(cluster), NodeId(id)).unwrap();
         resume(&mut fleet, &[2]).await;
         assert!(removed.join("cache.db").exists(), "the room is not needed yet");
@@ -248,10 +274,11 @@ async fn a_removed_nodes_files_go_when_their_room_is_needed_unless_a_range_was_r
         (fleet, volumes, removed)
     };
     // The files that must stay have had their chance by the time that the others are gone.
-    let (_fleet, _volumes, only_copy) = rejoin(1).await;
-    let (_fleet, _volumes, spare) = rejoin(2).await;
+    let (_fleet, _volumes, only_copy) = rejoin(1, None).await;
+    let (_fleet, _volumes, with_copy) = rejoin(2, Some("cache.db.doubtful-1")).await;
+    let (_fleet, _volumes, spare) = rejoin(2, None).await;
     wait::until("the deletion", async || (!spare.exists()).then_some(())).await;
-    assert!(only_copy.join("cache.db").exists());
+    assert!(only_copy.join("cache.db").exists() && with_copy.join("cache.db.doubtful-1").exists());
 }
 
 #[tokio::test]

@@ -32,3 +32,6 @@ pub use self::{
     row::{Envelope, Home, Maker, Row, RowKey, Stamp, WriteKind},
     settings::{BEHIND_MAX, DatabaseSettings, RedisSettings, Settings},
 };
+
+/// The text before the time in the name of an outdated store's copy, which only an operator may delete.
+pub const OUTDATED_MARK: &str = "doubtful-";

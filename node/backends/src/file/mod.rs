@@ -38,6 +38,7 @@ use self::{
     format::{MAGIC, StoredRow, decode, encode},
 };
 use super::{
+    OUTDATED_MARK,
     clock::{Clock, TimeSource},
     disk_threads::{DiskThreads, FILE_THREADS_MAX},
     driver::{CallFuture, DeleteIf, DiskSpace, Driver, Put, RowPage, ScanPage},
@@ -208,7 +209,7 @@ impl Driver for Files {
 
     fn keep_copy(&self) -> CallFuture<'_, PathBuf> {
         self.run(&self.0.writers, |files| {
-            let copy = files.root.join(DAMAGED).join(format!("doubtful-{}", files.clock.passed_ms()));
+            let copy = files.root.join(DAMAGED).join(format!("{OUTDATED_MARK}{}", files.clock.passed_ms()));
             make_folder(&copy).map_err(refused)?;
             for folder in 0..FOLDERS {
                 // A row's file is replaced and never changed, so a link is as good as a copy.

@@ -25,7 +25,6 @@ use ringhold_model::wire::DiskRoom;
 use tokio::time::Instant;
 
 pub(crate) use self::floor::LOW_ROOM;
-pub(super) use self::floor::room_for_rows;
 use self::{
     floor::{Floor, needed_for},
     stall::{Outcome, Stall},
@@ -53,6 +52,16 @@ impl DiskState {
     /// Records that the disk lacks a row, and so may lack others.
     pub(super) fn note_missing_row(&self) {
         self.missing.fetch_add(1, Relaxed);
+    }
+
+    /// Sets the bytes that rows must leave for the node's save.
+    pub(super) fn set_saved_bytes(&self, bytes: u64) {
+        self.floor.set_saved_bytes(bytes);
+    }
+
+    /// Returns the room that new rows may take.
+    pub(super) fn room_for_rows(&self, space: DiskSpace) -> DiskRoom {
+        self.floor.room_for_rows(space)
     }
 
     pub(super) fn note_failed_read(&self, error: &Error) {

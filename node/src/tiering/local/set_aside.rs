@@ -12,13 +12,14 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use ringhold_backends::DiskSpace;
+use ringhold_backends::{DiskSpace, OUTDATED_MARK};
 use ringhold_model::{NodeId, cluster::NodeState, wire::DiskRoom};
 use tokio::{task::spawn_blocking, time::sleep};
 
 use super::{
     holdings::{self, Holdings},
     progress::save,
+    room::stores_beside,
 };
 use crate::tiering::{LOW_ROOM, Tiering};
 
@@ -39,8 +40,29 @@ pub(crate) struct SetAside {
 struct Folder {
     path: PathBuf,
     volume: u64,
-    size: DiskRoom,
+    content: Content,
     holdings: Option<Holdings>,
+}
+
+/// What a folder contains at any depth. That of a removed node includes whatever the node had set aside before.
+#[derive(Clone, Debug, Default)]
+struct Content {
+    size: DiskRoom,
+    records: Vec<Holdings>,
+    has_outdated_store: bool,
+}
+
+impl Content {
+    /// Adds a file or a whole folder. Links are not followed. Blocking.
+    fn add(&mut self, path: &Path) {
+        let Ok(own) = path.symlink_metadata() else { return };
+        self.size = self.size + DiskRoom { bytes: own.blocks() * 512, inodes: 1 };
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        self.has_outdated_store |= name.contains(OUTDATED_MARK);
+        self.records.extend(path.parent().filter(|_| name == holdings::FILE).and_then(Holdings::read));
+        let entries = own.is_dir().then(|| fs::read_dir(path).ok()).flatten().into_iter().flatten().flatten();
+        entries.for_each(|entry| self.add(&entry.path()));
+    }
 }
 
 impl SetAside {
@@ -54,13 +76,14 @@ impl Tiering {
     pub(super) fn spare_room(&self, volume: u64) -> DiskRoom {
         let folders = self.set_aside.folders.lock();
         let spare = folders.iter().filter(|folder| folder.volume == volume && is_spare(self, folder, |_| true));
-        spare.map(|folder| folder.size).sum()
+        spare.map(|folder| folder.content.size).sum()
     }
 }
 
 pub(super) async fn run(tiering: &Tiering) {
     let Some((data, persists)) = tiering.set_aside.data.get() else { return };
     let (mut known_damage, mut recorded_at, mut recorded) = (None, 0, None);
+    let beside_save = if *persists { stores_beside(tiering, data).await } else { Vec::new() };
     loop {
         let stores = tiering.stores.disks().map(|store| store.driver());
         let damage = Some(stores.filter_map(|driver| Some(driver.sqlite()?.rebuilds())).sum::<u64>());
@@ -72,6 +95,7 @@ pub(super) async fn run(tiering: &Tiering) {
             recorded_at = applied;
         }
         let saved_bytes = tiering.engine().filter(|_| *persists).map_or(0, |engine| engine.held().1);
+        beside_save.iter().for_each(|store| store.disk.set_saved_bytes(saved_bytes));
         let folders = tiering.set_aside.folders.lock().clone();
         for folder in folders {
             if delete_if_needed(tiering, &folder, saved_bytes).await {
@@ -95,12 +119,9 @@ async fn find(tiering: &Tiering, data: &Path) {
             drop(fs::copy(data.join(holdings::FILE), record));
         }
         let found = |path: PathBuf| {
-            Some(Folder {
-                volume: DiskSpace::of(&path)?.volume,
-                size: size_of(&path),
-                holdings: Holdings::read(&path),
-                path,
-            })
+            let mut content = Content::default();
+            content.add(&path);
+            Some(Folder { volume: DiskSpace::of(&path)?.volume, content, holdings: Holdings::read(&path), path })
         };
         ringhold_raft::removed_folders(&data).into_iter().chain(damaged).filter_map(found).collect()
     };
@@ -156,12 +177,7 @@ fn is_spare(tiering: &Tiering, folder: &Folder, is_alive: impl Fn(NodeId) -> boo
     let is_whole = tiering.stores.disks().all(|store| store.disk.is_whole(store.driver()));
     let assumed = || ringhold_raft::is_removed_from(&folder.path, state.cluster).then(|| Holdings::assumed(&state));
     let holdings = folder.holdings.clone().or_else(assumed);
-    holdings.is_some_and(|held| held.are_spare(&state, me, |node| is_alive(node) && (node != me || is_whole)))
-}
-
-/// Returns the room that a file or a whole folder takes. Links are not followed. Blocking.
-fn size_of(path: &Path) -> DiskRoom {
-    let Ok(own) = path.symlink_metadata() else { return DiskRoom::default() };
-    let entries = own.is_dir().then(|| fs::read_dir(path).ok()).flatten().into_iter().flatten().flatten();
-    DiskRoom { bytes: own.blocks() * 512, inodes: 1 } + entries.map(|entry| size_of(&entry.path())).sum()
+    let are_spare = |held: &Holdings| held.are_spare(&state, me, |node| is_alive(node) && (node != me || is_whole));
+    let Content { records, has_outdated_store, .. } = &folder.content;
+    !has_outdated_store && holdings.as_ref().is_some_and(are_spare) && records.iter().all(are_spare)
 }

@@ -24,6 +24,7 @@ use super::{
     statement::Statement,
 };
 use crate::{
+    OUTDATED_MARK,
     disk_threads::DiskThreads,
     driver::{DiskSpace, Driver as _},
     error::Error,
@@ -163,7 +164,7 @@ impl Sqlite {
     }
 
     pub(super) async fn keep_copy(&self) -> Result<PathBuf, Error> {
-        let copy = with_suffix(&self.path, &format!(".doubtful-{}", self.connections.clock.passed_ms()));
+        let copy = with_suffix(&self.path, &format!(".{OUTDATED_MARK}{}", self.connections.clock.passed_ms()));
         let query = format!("VACUUM INTO '{}'", copy.to_string_lossy().replace('\'', "''"));
         self.connections.run(Access::Write, || Statement::new(Dialect::Sqlite, &query)).await?;
         Ok(copy)
