@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use futures_util::future::join_all;
 use reqwest::Method;
-use ringhold_harness::{fleet::Fleet, wait};
+use ringhold_harness::{fleet::Fleet, resp::Client, wait};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::{
@@ -63,6 +63,27 @@ async fn a_router_carries_transfers_that_are_larger_than_its_cgroup() {
 
     assert_eq!(join_all((0..64).map(|n| call(Method::PUT, n))).await, [(204, 0); 64]);
     assert_eq!(join_all((0..64).map(|n| call(Method::GET, n))).await, [(200, VALUE_BYTES); 64]);
+    assert_inside(&cgroup, &fleet);
+}
+
+#[tokio::test]
+#[ignore = "makes a memory cgroup, which only root may"]
+async fn transactions_that_do_not_fit_together_take_turns() {
+    let cgroup = Cgroup::make("ringhold-router-turns", LIMIT).expect("a memory cgroup can be made");
+    let mut fleet = Fleet::prepare(1).with_flags(&["--cache-max-items", "0"]);
+    fleet.start_nodes(&[0]);
+    fleet.binary = cgroup.program(fleet.folder());
+    fleet.start_router_with(&["--redis-port", "0"], &[("CACHE_REQUEST_TIMEOUT_MS", "30000")]).await;
+    fleet.wait_healthy().await;
+    let pipelines = async |client: usize| {
+        let mut redis = Client::connect(fleet.routers()[0].redis()).await;
+        let pairs = || (0..1_000).map(|key| format!("{client}:{key} v"));
+        let sets: String = pairs().map(|pair| format!("SET {pair}\n")).collect();
+        let executed = redis.pipeline(&format!("MULTI\n{sets}EXEC")).await.pop().unwrap();
+        [executed, redis.call(&format!("MSET {}", pairs().collect::<Vec<_>>().join(" "))).await]
+    };
+    let replies = join_all((0..100).map(pipelines)).await.concat();
+    assert_eq!(replies.iter().find(|reply| reply.starts_with("-OOM")), None);
     assert_inside(&cgroup, &fleet);
 }
 

@@ -7,7 +7,7 @@
 //! | up to the budget | namespaces that hold little, and the replies of writes that have been applied |
 //!
 //! Requests that wait for more memory while they hold some can use up the two thirds, and would then wait for each other. So
-//! the first of them may go on up to five sixths.
+//! the first of them may go on up to five sixths, and so may a transaction that has been admitted.
 //!
 //! The memory in use is measured: it is what the process has allocated, plus what has been [promised](super::Promise) and is
 //! not allocated yet. So connections, parsed requests and frames count without an estimate. It is never less than the
@@ -135,6 +135,11 @@ impl Budget {
     /// Returns whether `more` bytes should be granted only because requests that wait hold most of the memory in use.
     pub(super) fn is_blocked_by(&self, waiting: usize, more: usize) -> bool {
         waiting >= self.of_requests() / 2 && !self.exceeds(self.used().saturating_add(more), BLOCKED_SIXTHS)
+    }
+
+    /// Returns whether even the requests that have been admitted may not go on.
+    pub(super) fn is_nearly_used(&self) -> bool {
+        self.exceeds(self.used(), BLOCKED_SIXTHS)
     }
 
     /// Returns whether `more` bytes may be taken only to make a request faster.

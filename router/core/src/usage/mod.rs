@@ -46,7 +46,7 @@ pub use memory_queue::{hold_ahead, hold_beside, hold_in_turn, release, try_hold}
 pub use meter::{Scope, assign, end_request, hold, hold_anyway, inherit, scope};
 pub(crate) use meter::{Shedding, count_shed, hold_applied, shedding};
 pub(crate) use patience::{Terms, before_response, count_delayed, forbid_shedding, refusable_terms};
-pub use promise::{OPERATION_BYTES, Promise, TRANSACTION_KEY_BYTES};
+pub use promise::{OPERATION_BYTES, PROMISED_KEYS_MAX, Promise, TRANSACTION_KEY_BYTES, transaction_bytes};
 pub use reports::{CommandTotals, RateRow};
 pub use requests::{
     Finished, Stopwatch, as_command, begin_http_request, begin_request, client_id, count_error, describe_client,

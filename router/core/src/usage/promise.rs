@@ -17,6 +17,14 @@ use crate::failure::OutOfMemory;
 pub const OPERATION_BYTES: usize = 512;
 /// The memory that one key of a transaction comes to need beside that of its operations: its hold and its buffer entry.
 pub const TRANSACTION_KEY_BYTES: usize = 1_024;
+/// The most keys whose memory a transaction is promised.
+pub const PROMISED_KEYS_MAX: usize = 1_000;
+
+/// Returns the memory that a transaction on this many keys waits for, beside that of its operations. A key counts twice while it
+/// is both promised and allocated. Further keys are counted as they are declared.
+pub fn transaction_bytes(keys: usize) -> usize {
+    2 * keys.min(PROMISED_KEYS_MAX) * TRANSACTION_KEY_BYTES
+}
 
 /// Keeps others from being granted memory that a request [holds](super::hold) and will allocate later.
 #[derive(Debug, Default)]

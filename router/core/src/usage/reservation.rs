@@ -175,6 +175,16 @@ impl Reservation {
         self.holder.as_ref().filter(|holder| !holder.allows(0)).map_or(Ok(()), |holder| Err(holder.refuse()))
     }
 
+    /// Like [`Reservation::check`], for a request that has waited for its admission. Admissions fill the budget until it is
+    /// short, so that alone is no reason to end the request.
+    ///
+    /// # Errors
+    /// The budget is nearly used up, and the namespace should release memory.
+    pub fn check_admitted(&self) -> Result<(), OutOfMemory> {
+        let is_nearly_used = self.holder.as_ref().is_some_and(|holder| holder.usage.budget.is_nearly_used());
+        if is_nearly_used { self.check() } else { Ok(()) }
+    }
+
     /// Charges time that was spent for the reservation's owner outside its connection's task.
     pub fn charge_time(&self, time: Duration) {
         if let Some(holder) = &self.holder {

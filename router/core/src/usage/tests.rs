@@ -243,6 +243,16 @@ fn some_requests_go_on_although_connections_make_the_budget_short() {
     assert_eq!(running.len(), 4);
 }
 
+#[test]
+fn an_admitted_request_goes_on_until_the_budget_is_nearly_used() {
+    let usage = measured();
+    let (admitted, _other) = (connection(&usage, 1, 30).unwrap(), connection(&usage, 1, 30).unwrap());
+    allocate(75);
+    assert!(admitted.check().is_err() && admitted.check_admitted().is_ok());
+    allocate(10);
+    assert!(admitted.check_admitted().is_err());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_request_notices_that_unreserved_memory_was_freed() {
     let usage = measured();

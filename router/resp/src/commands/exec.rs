@@ -70,7 +70,7 @@ pub(super) async fn exec(
         return Err(Error::of("EXECABORT Transaction discarded because of previous errors."));
     }
     let of_operations = queue.requests.len().min(super::ROUND_TRIP_KEYS_MAX) * usage::OPERATION_BYTES;
-    usage::hold_beside(queue.memory.bytes(), of_operations).await?;
+    usage::hold_beside(queue.memory.bytes(), of_operations + usage::transaction_bytes(queue.requests.len())).await?;
     let _operations = usage::Promise::of(of_operations);
     let queued = queue.requests.iter().filter_map(|request| Some(Queued { known: find(&request.args[0])?, request }));
     let queued: Vec<Queued<'_>> = queued.collect();

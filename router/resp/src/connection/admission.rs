@@ -34,22 +34,24 @@ pub(super) struct Need(usize);
 impl Need {
     #[inline]
     pub(super) fn of(request: Scanned<'_>) -> Self {
-        let operations = if request.args <= FEW_ARGUMENTS { 1 } else { operations(request) };
+        let of_keys = if request.args <= FEW_ARGUMENTS { OPERATION_BYTES } else { bytes_of_keys(request) };
         // The request is copied into the frames for the nodes.
-        Self(request.bytes + request.args * ARGUMENT_BYTES + operations * OPERATION_BYTES)
+        Self(request.bytes + request.args * ARGUMENT_BYTES + of_keys)
     }
 }
 
-/// Returns the most operations that a request can have in flight. The members of one structure are one operation.
+/// Returns the memory of the operations that a request can have in flight, and of its transaction if it writes several keys. The
+/// members of one structure are one operation.
 #[cold]
-fn operations(request: Scanned<'_>) -> usize {
-    let keys = commands::find(request.name()).and_then(|known| known.spec()).map(|spec| spec.keys);
-    let count = match keys {
+fn bytes_of_keys(request: Scanned<'_>) -> usize {
+    let spec = commands::find(request.name()).and_then(|known| known.spec());
+    let count = match spec.map(|spec| spec.keys) {
         Some(keys) if keys.count_at == 0 && keys.last >= 0 => keys.last as usize,
         Some(keys) if keys.count_at == 0 => request.args / keys.step.max(1) as usize,
         _ => request.args,
     };
-    count.clamp(1, OPERATIONS_MAX)
+    let is_transaction = count > 1 && spec.is_some_and(|spec| spec.is_write());
+    count.clamp(1, OPERATIONS_MAX) * OPERATION_BYTES + if is_transaction { usage::transaction_bytes(count) } else { 0 }
 }
 
 impl Admission {

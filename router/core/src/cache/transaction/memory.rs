@@ -3,16 +3,16 @@
 
 use ringhold_model::wire::{Allotted, Fault};
 
-use super::{Abort, ISOLATED_KEYS_MAX, Transaction, buffer::BYTES_MAX};
+use super::{Abort, Transaction, buffer::BYTES_MAX};
 use crate::{
     cache::{Capacity, Failure},
-    usage::TRANSACTION_KEY_BYTES,
+    usage::{PROMISED_KEYS_MAX, TRANSACTION_KEY_BYTES},
 };
 
 impl Transaction<'_> {
     /// Promises the memory of the declared keys, most of which is allocated only when the nodes have responded.
     pub(super) fn promise_keys(&mut self) {
-        self.promise.resize(self.keys.all.len().min(ISOLATED_KEYS_MAX) * TRANSACTION_KEY_BYTES);
+        self.promise.resize(self.keys.all.len().min(PROMISED_KEYS_MAX) * TRANSACTION_KEY_BYTES);
     }
 
     /// Counts the buffer against the router's budget. Nothing has been committed, so a refusal changes nothing.
@@ -25,9 +25,9 @@ impl Transaction<'_> {
     /// fills the buffer in one step.
     pub(super) fn reserve_memory(&mut self) -> Result<(), Failure> {
         // The keys of a smaller transaction are counted with its request.
-        let key_bytes = self.keys.all.len().saturating_sub(ISOLATED_KEYS_MAX) * TRANSACTION_KEY_BYTES;
+        let key_bytes = self.keys.all.len().saturating_sub(PROMISED_KEYS_MAX) * TRANSACTION_KEY_BYTES;
         self.memory.resize(self.buffer.built_bytes() + key_bytes)?;
-        Ok(self.memory.check()?)
+        Ok(self.memory.check_admitted()?)
     }
 
     /// Fails if the buffered records exceed their namespace's quota by themselves. A transaction under holds learns that
