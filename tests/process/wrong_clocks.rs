@@ -100,6 +100,27 @@ async fn a_router_with_a_wrong_clock_imports_and_exports_with_the_right_ttls() {
 }
 
 #[tokio::test]
+async fn a_router_with_a_fast_clock_takes_no_future_expiry_for_a_removal() {
+    let mut fleet = start(1, &[]).await;
+    let clock = Clock::ahead(&fleet.folder().join("clock"), 7_200).environment();
+    let mut settings: Vec<_> = clock.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    settings.push(("RINGHOLD_REDIS_PORT", "0"));
+    let number = fleet.add_router(&[], &settings).await;
+    let (api, wrong) = (fleet.api(), fleet.api_of(number));
+    for backend in ["memory", "file"] {
+        api.post("/api/cache/set", &json!({"key": "k", "value": 1, "backend": backend})).await.ok();
+    }
+    wait::until("the router to learn the time", async || {
+        let (export, now) = (wrong.get("/api/cache/export").await.json(), api.get("/api/cache/export").await.ok());
+        export["exported_at"].as_str().filter(|time| Some(*time) <= now["exported_at"].as_str()).map(drop)
+    })
+    .await;
+    let mut redis = Client::connect(fleet.routers()[number].redis()).await;
+    assert_eq!(redis.call(&format!("EXPIREAT k {}", in_seconds(600))).await, "1");
+    assert_eq!(api.get("/api/cache/get/k?backend=file").await.ok()["found"], true);
+}
+
+#[tokio::test]
 async fn credentials_expire_by_the_agreed_time_at_routers_with_slow_and_fast_clocks() {
     const BOOTSTRAP: &str = "7d0c5e91b3a84f62c7e5";
     let (mut fleet, signer) = (start(1, &[]).await, Signer::p256("a"));

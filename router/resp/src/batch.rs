@@ -143,7 +143,7 @@ impl<'r> BatchCommand<'r> {
                 match key.filter(|_| runs_programs()) {
                     Some(key) => {
                         let mut program = CommandProgram::new(cx.session.protocol, cx.limits().value_bytes);
-                        program.push(spec, args);
+                        program.push(spec, args, || cx.cache.agreed_ms());
                         Route::Program(cache_key(key).ok()?, program)
                     }
                     None => Route::Compound(spec),

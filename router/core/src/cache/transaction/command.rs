@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use crate::cache::{Access, Caller, wall_ms};
+use crate::cache::{Access, Caller};
 
 /// The size in bytes at which a program accepts no further commands.
 const PROGRAM_BYTES: usize = 4 << 20;
@@ -100,12 +100,12 @@ impl CommandProgram {
         self.commands < PROGRAM_COMMANDS_MAX && self.packed.len() < PROGRAM_BYTES
     }
 
-    /// Appends a command.
-    pub fn push(&mut self, spec: &CommandSpec, args: &[impl AsRef<[u8]>]) {
+    /// Appends a command. `now_ms` returns the nodes' time, by which they will judge an expiry.
+    pub fn push(&mut self, spec: &CommandSpec, args: &[impl AsRef<[u8]>], now_ms: impl FnOnce() -> u64) {
         append_command(&mut self.packed, spec.name, args);
         self.commands += 1;
         self.is_write |= spec.is_write();
-        self.is_removal |= spec.is_removal(args, wall_ms);
+        self.is_removal |= spec.is_removal(args, now_ms);
         self.is_access |= spec.is_access;
     }
 

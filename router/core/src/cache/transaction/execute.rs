@@ -28,6 +28,11 @@ impl Cache {
         self.dispatcher.view.load().state.level >= FeatureLevel::ATOMIC_COMMITS
     }
 
+    /// Returns the time on which the nodes agree, in Unix milliseconds.
+    pub fn agreed_ms(&self) -> u64 {
+        self.dispatcher.view.agreed_ms()
+    }
+
     /// Runs a command again under holds, because its plain reads [may be torn](crate::cache::CommitAge). Those have been charged and
     /// counted.
     ///
@@ -79,7 +84,7 @@ impl Cache {
         let mut is_charged = false;
         if let Some((namespace, key)) =
             only_key(commands, watched).filter(|(namespace, _)| self.runs_programs(namespace))
-            && let Some(program) = pack(commands, &terms, reply)
+            && let Some(program) = pack(commands, &terms, reply, || self.agreed_ms())
         {
             let when = watched.first().and_then(|watched| as_seen(watched.version)).into_iter().collect();
             let reads = if commands.iter().any(|command| command.spec.needs_primary) { Reads::Strict } else { reads };
@@ -189,10 +194,15 @@ fn only_key<'a>(commands: &[Command<'a>], watched: &[Watched]) -> Option<(&'a st
 }
 
 /// Packs the commands into one program, or returns `None` if they do not fit.
-fn pack(commands: &[Command<'_>], terms: &Terms<'_>, reply: &Reply) -> Option<CommandProgram> {
+fn pack(
+    commands: &[Command<'_>],
+    terms: &Terms<'_>,
+    reply: &Reply,
+    now_ms: impl Fn() -> u64,
+) -> Option<CommandProgram> {
     let mut program = CommandProgram::new(reply.protocol, terms.value_bytes_max);
     for command in commands {
-        program.has_room().then(|| program.push(command.spec, &command.args))?;
+        program.has_room().then(|| program.push(command.spec, &command.args, &now_ms))?;
     }
     Some(program)
 }

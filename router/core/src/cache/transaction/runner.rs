@@ -72,15 +72,22 @@ impl Queue {
         self.work.push((key, work));
     }
 
-    fn push_command(&mut self, key: KeyIndex, at: usize, command: &Command<'_>, new: impl FnOnce() -> CommandProgram) {
+    fn push_command(
+        &mut self,
+        key: KeyIndex,
+        at: usize,
+        command: &Command<'_>,
+        now_ms: u64,
+        new: impl FnOnce() -> CommandProgram,
+    ) {
         match self.last.get(&key).map(|last| &mut self.work[*last].1) {
             Some(Work::Run(program, commands)) if program.has_room() => {
-                program.push(command.spec, &command.args);
+                program.push(command.spec, &command.args, || now_ms);
                 commands.push(at);
             }
             _ => {
                 let mut program = new();
-                program.push(command.spec, &command.args);
+                program.push(command.spec, &command.args, || now_ms);
                 self.push(key, Work::Run(program, vec![at]));
             }
         }
@@ -139,7 +146,7 @@ impl Transaction<'_> {
             match key.filter(|key| self.keys.namespace_id(*key).is_some() && !self.keys.get(*key).is_buffered) {
                 Some(key) => {
                     let new = || CommandProgram::new(reply.protocol, self.terms.value_bytes_max);
-                    queue.push_command(key, at, command, new);
+                    queue.push_command(key, at, command, self.environment.now_ms, new);
                 }
                 None => {
                     self.run_here(at, command, &mut queue, &mut replies).await?;
