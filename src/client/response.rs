@@ -13,11 +13,11 @@ pub(crate) struct ApiResponse {
 }
 
 impl ApiResponse {
-    /// Checks that `text` is a JSON object with the field `success`, or a health report. Anything else does not come from a router.
+    /// Checks that `text` is a JSON object whose field `success` is true, or a health report. Anything else does not come from a router.
     pub(crate) fn new(text: String) -> Result<Self, Failure> {
-        if !serde_json::from_str::<Fields<'_>>(&text)
-            .is_ok_and(|fields| fields.get("success").is_some() || has_health_checks(&text))
-        {
+        if !serde_json::from_str::<Fields<'_>>(&text).is_ok_and(|fields| {
+            fields.get("success").is_some_and(|success| success.get() == "true") || has_health_checks(&text)
+        }) {
             return Err(foreign(StatusCode::OK, &text));
         }
         Ok(Self { text })

@@ -121,6 +121,7 @@ async fn no_command_takes_a_foreign_response_for_that_of_a_router() {
         (200, &[("content-type", "text/html"), ("etag", "\"5f-1a\""), id][..], "<html>Please sign in</html>"),
         (200, &[json, id], r#"{"status": "healthy", "version": "1.0"}"#),
         (200, &[json], r#"{"success": true, "message": "ok"}"#),
+        (200, &[json, id], r#"{"success": false, "message": "Please sign in"}"#),
         (200, &[], "ok\n"),
         (204, &[id], ""),
         (404, &[json, id, ("cache-status", "Edge; fwd=miss")], r#"{"detail": "Not Found"}"#),
