@@ -53,7 +53,11 @@ impl Header {
         // A row such as `ID` may be data, so another letter case counts only if there is more evidence.
         let is_name =
             |(cell, name): (&&str, &String)| cell == name || (may_be_header && cell.eq_ignore_ascii_case(name));
-        if cells.is_empty() || (cells.len() == self.names.len() && cells.iter().zip(&self.names).all(is_name)) {
+        let is_repeated = cells.len() == self.names.len() && cells.iter().zip(&self.names).all(is_name);
+        if is_repeated && cells.len() == 1 && !may_be_header {
+            bail!("line {line} is either a repeated header or a row; delete it, or give the column another name");
+        }
+        if cells.is_empty() || is_repeated {
             return Ok(false);
         }
         if (self.has_numeric_keys.is_none() && is_rule(&cells)) || is_footer(&cells) {

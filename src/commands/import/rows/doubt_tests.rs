@@ -123,6 +123,14 @@ fn the_header_of_a_joined_file_is_skipped() {
 }
 
 #[test]
+fn a_word_that_equals_the_header_of_its_list_is_refused() {
+    refused(None, "id\nhello\nid\nworld\n", "line 3 is either");
+    for joined in ["id\n1\nid\n2\n", "id\nhello\n\u{feff}id\nworld\n"] {
+        assert_eq!(read(None, joined).unwrap().0.len(), 2, "{joined:?}");
+    }
+}
+
+#[test]
 fn a_second_header_with_other_columns_is_refused() {
     for header in ["id,b,a", "\u{feff}B,a,id", "id,a,c", "id,a", "id,a,b,c", "sku,a,b", "\u{feff}id,c,d"] {
         refused(None, &format!("id,a,b\nx,1,2\n{header}\ny,3,4\n"), "line 3 is a second header");
