@@ -361,7 +361,7 @@ pub(crate) struct InvalidateArgs {
 /// `warm`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WarmArgs {
-    /// File with a JSON object {key: value}; `-` reads standard input
+    /// File with a JSON object {key: value}, which replaces existing items and their tags; `-` reads standard input
     #[arg(required_unless_present = "from")]
     pub(crate) file: Option<PathBuf>,
     /// Copy the items of this backend instead; existing items are kept
