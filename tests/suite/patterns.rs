@@ -196,9 +196,10 @@ async fn a_removal_reports_its_progress_and_finishes_through_a_failover() {
     let follower = cluster.follower().await;
     api.set("kept", json!(1)).await;
     api.set("a:draft", json!(1)).await;
-    cluster.nodes[follower].kill();
+    let closing = cluster.nodes[follower].crash().await;
     let request = api.request(reqwest::Method::POST, "/api/cache/invalidate").header("Accept", PROGRESS);
     let response = api.send(request.json(&json!({"pattern": "*:draft"}))).await;
+    closing.await.unwrap();
     assert_eq!(response.header("content-type"), Some(PROGRESS), "{}", response.text);
     let lines: Vec<Value> = response.text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let [first, .., status, body] = &lines[..] else { panic!("{lines:?}") };

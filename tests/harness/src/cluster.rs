@@ -203,6 +203,15 @@ impl TestNode {
         async move { stopped.await.expect("the node stops without a panic") }
     }
 
+    /// Like [`TestNode::kill`], but completes as soon as the node has closed its port. The returned task closes its files, which can
+    /// take longer than a failover.
+    pub async fn crash(&mut self) -> tokio::task::JoinHandle<()> {
+        let (mut running, rpc) = (self.running.take().expect("the node runs"), self.rpc);
+        let closing = tokio::task::spawn_blocking(move || running.kill());
+        wait::until("the node's port to close", async || tokio::net::TcpStream::connect(rpc).await.err()).await;
+        closing
+    }
+
     /// Returns whether the node is running.
     pub fn is_running(&self) -> bool {
         self.running.is_some()
