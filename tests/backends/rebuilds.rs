@@ -1,4 +1,4 @@
-//! Reads while the nodes rebuild their index from a shared backend, after a restart of all of them.
+//! Requests while the nodes rebuild their index from a shared backend, after a restart of all of them.
 
 use futures_util::future::join_all;
 use ringhold_harness::{
@@ -18,6 +18,7 @@ use crate::{
     cluster::{item, set, start},
     outages::healthy,
     restarts::{in_tiers, kill_all},
+    structures::{self, connect, expect},
     tiers::through,
 };
 
@@ -96,6 +97,29 @@ async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt(
     drop(gate);
     for key in &keys {
         assert!(item(&api, "redis", key).await.is_some(), "{key}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]
+async fn transactions_commit_before_the_index_is_rebuilt() {
+    for (backend, strategy) in [("redis", "lru"), ("memory", "write_through"), ("memory", "write_behind")] {
+        let server = Server::redis().await;
+        let mut cluster =
+            structures::start(2, through(server.settings.clone(), Backend::Redis), backend, strategy).await;
+        expect(&mut connect(&cluster).await, "RPUSH jobs a b => 2\nMSET x 1 y 2 => OK").await;
+        kill_all(&mut cluster);
+        assert_eq!(server.ask("ACL SETUSER default -scan\r\n").as_deref(), Some("+OK\r\n"));
+        (0..cluster.nodes.len()).for_each(|number| cluster.restart(number));
+        let is_ready = || cluster.nodes.iter().all(|node| node.handle().is_ready());
+        wait::until("all nodes to serve", async || is_ready().then_some(())).await;
+        let transcript = "
+            RPOPLPUSH jobs done => b
+            DEL x z => 1
+            MSET y 3 z 4 => OK
+            MGET x y z => [nil 3 4]
+            LRANGE jobs 0 -1 => [a]";
+        expect(&mut connect(&cluster).await, transcript).await;
     }
 }
 

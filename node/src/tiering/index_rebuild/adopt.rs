@@ -5,7 +5,7 @@ use ringhold_backends::{
     error::Error,
     row::{Envelope, Home, RowKey, Stamp, is_tombstone},
 };
-use ringhold_engine::{Executed, Now, Outcome, PLACEHOLDER_TAG, RecordLocation};
+use ringhold_engine::{Executed, Now, Outcome, PLACEHOLDER_TAG, Presence, RecordLocation};
 use ringhold_model::{
     MembershipId, NamespaceId, Version,
     config::{Backend, Strategy},
@@ -89,11 +89,16 @@ impl Index<'_> {
         };
         let (ops, mut lacking): (Vec<_>, _) = (keys.iter().filter_map(peek).collect(), Vec::new());
         let outcomes = self.execute((namespace, self.backend), 0, ops.clone()).outcomes;
+        let now = self.tiering.base.clock.now();
         for (op, outcome) in ops.into_iter().zip(outcomes) {
             let location = RecordLocation { namespace, backend: self.backend, hash: op.hash };
             let placeholder = match outcome {
                 Outcome::Miss if !self.engine.has_outdated_row(location) => None,
                 Outcome::Hit(item) if item.block.is_placeholder() => Some(item.block.version()),
+                // A key that transactions keep writing must not keep the scan from finishing.
+                Outcome::Failed(Fault::Held) if self.engine.presence(location, op.key, now) != Presence::Missing => {
+                    continue;
+                }
                 Outcome::Failed(fault) => return Err(fault),
                 _ => continue,
             };

@@ -43,8 +43,9 @@ impl Serving<'_> {
         let is_memory = self.request.backend == Backend::Memory;
         // Look up only the keys whose operation depends on the existing item, except in `memory`. There, even a plain
         // set must know whether its key has an old row: it writes no row that would overwrite that one, so it has to
-        // remove it.
-        let wanted = || self.request.ops.iter().filter(|op| is_memory || depends(op));
+        // remove it. A held key was looked up when it was acquired, and another lookup would wait for its own transaction.
+        let is_wanted = |op: &&PointOp<'_>| (is_memory || depends(op)) && !op.action.continues_transaction();
+        let wanted = || self.request.ops.iter().filter(is_wanted);
         let incomplete = index.incomplete(wanted().map(|op| index.range_of(op.hash)));
         if incomplete.is_empty() {
             return Ok(());
