@@ -254,8 +254,8 @@ async fn a_pipeline_gets_every_value_that_it_removes() {
     for key in 0..KEYS {
         assert_eq!(client.call_with(&["RPUSH", &key.to_string(), &value]).await, "1");
     }
-    for (command, rest) in [("LINDEX", "0"), ("LPOP", "")] {
-        let commands: Vec<_> = (0..KEYS).map(|key| format!("{command} {key} {rest}")).collect();
+    for (command, rest) in [("LINDEX", " 0"), ("LPOP", "")] {
+        let commands: Vec<_> = (0..KEYS).map(|key| format!("{command} {key}{rest}")).collect();
         let replies = client.pipeline(&commands.join("\n")).await;
         assert_eq!(replies.iter().find(|reply| **reply != value), None, "{command}");
     }

@@ -196,11 +196,11 @@ async fn stored_items_leave_room_for_the_save_of_those_in_memory() {
     assert!((41..1_000).contains(&count), "{count} items fit");
     fleet.terminate_together(&[0, 1, 2]);
     fleet.start_nodes(&[0, 1, 2]);
-    for number in 0..3 {
-        fleet.wait_ready(number).await;
-    }
-    fleet.wait_settled().await;
-    assert_eq!(api.get("/api/cache/keys?pattern=session:*").await.ok()["total_keys"], 100);
+    // A node whose disk is full need not become ready.
+    let listing = wait::slowly_until("all ranges to be served", async || {
+        Some(api.get("/api/cache/keys?pattern=session:*").await.json()).filter(|listing| listing["complete"] == true)
+    });
+    assert_eq!(listing.await["total_keys"], 100);
 }
 
 #[tokio::test]
