@@ -123,7 +123,7 @@ pub(crate) fn word(value: &impl ValueEnum) -> String {
 pub(crate) enum Output {
     /// Formatted for people.
     Table,
-    /// The API's JSON response.
+    /// The API's JSON response; `get` needs --full for more than the value.
     Json,
 }
 
