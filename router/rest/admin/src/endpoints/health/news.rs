@@ -30,7 +30,7 @@ pub(super) fn loss_warning(
     (count > 0).then(|| {
         format!(
             "items were lost: {count} of {ranges} ranges had no replica left and were reset to empty{when}. \
-             Items in Redis or a database server are kept, but not those on the disk of a lost node (`file`, SQLite). \
+             Stored items are loaded again, except those on the disk (`file`, SQLite) of a node that did not return in time. \
              See docs/operate/troubleshooting.md, \"Items were lost\"; this warning ends after 15 minutes"
         )
     })
@@ -86,7 +86,7 @@ mod tests {
         let findings = Findings(vec![node(&[(1, 2), (2, 10), (3, 12)]), node(&[(3, 12)])]);
         let warning = loss_warning(&findings, None, 8, 20 * 60_000).unwrap();
         assert!(warning.contains("2 of 8 ranges") && warning.contains("8 min ago"), "{warning}");
-        assert!(warning.contains("but not those on the disk of a lost node"), "{warning}");
+        assert!(warning.contains("of a node that did not return in time"), "{warning}");
         assert_eq!(loss_warning(&findings, None, 8, 27 * 60_000), None);
     }
 
