@@ -200,13 +200,13 @@ async fn neither_a_large_response_nor_a_burst_of_them_delays_another_tenant() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn responses_that_fill_the_servers_memory_delay_no_write_of_another_tenant() {
+async fn a_response_that_fills_the_servers_memory_delays_no_write_of_another_tenant() {
     let fixture = Fixture::start().await;
-    let large = join_all((0..2).map(|_| fixture.transfer(Direction::PipelineDown, 200 * BYTES, 0)));
+    let large = fixture.transfer(Direction::PipelineDown, 400 * BYTES, 0);
     let writes = join_all((0..200).map(|n| fixture.transfer(Direction::DeferredDown, 100, 50 * n)));
     let (large, writes) = tokio::join!(large, writes);
     let is_late = |outcome: &Result<Duration, _>| !outcome.as_ref().is_ok_and(|time| time.as_millis() < 500);
-    assert_eq!((large.into_iter().find(Result::is_err), writes.into_iter().find(is_late)), (None, None));
+    assert_eq!((large.err(), writes.into_iter().find(is_late)), (None, None));
 }
 
 #[tokio::test(start_paused = true)]
