@@ -33,5 +33,5 @@ pub use self::{
     settings::{BEHIND_MAX, DatabaseSettings, RedisSettings, Settings},
 };
 
-/// The text before the time in the name of an outdated store's copy, which only an operator may delete.
+/// The part of a file name that marks the copy of an outdated store, which only an operator may delete.
 pub const OUTDATED_MARK: &str = "doubtful-";

@@ -64,7 +64,7 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) work: Work,
 }
 
-/// What a request's programs have used of its limits. The node keeps it between the steps of a request for stored items.
+/// The reply bytes and the script time that a request has used. The node keeps them between the steps of a request for stored items.
 #[derive(Debug, Default)]
 pub struct Spent {
     reply_bytes: AtomicUsize,

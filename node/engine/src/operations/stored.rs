@@ -42,7 +42,7 @@ pub struct KeyWrite<'a> {
     pub frame: &'a PointFrame<()>,
     /// The write.
     pub op: &'a PointOp<'a>,
-    /// What the request has used of its limits.
+    /// The reply bytes and the script time that the request has used.
     pub spent: &'a Spent,
 }
 

@@ -44,7 +44,7 @@ struct Folder {
     holdings: Option<Holdings>,
 }
 
-/// What a folder contains at any depth. That of a removed node includes whatever the node had set aside before.
+/// A summary of a folder and all its subfolders. A removed node's folder includes the files that the node had set aside before.
 #[derive(Clone, Debug, Default)]
 struct Content {
     size: DiskRoom,

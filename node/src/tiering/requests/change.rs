@@ -20,7 +20,7 @@ use super::{
     sharing::{TakenRequest, Turn},
 };
 
-/// The total size of the values from which a round takes no further key. It holds each in about three forms at once.
+/// A round takes no further key once its values have this many bytes, because it holds about three copies of each.
 const ROUND_BYTES_MAX: u64 = 8 << 20;
 
 /// The writes to one key, in order, and the outcomes of the first ones.

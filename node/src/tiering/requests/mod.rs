@@ -77,7 +77,7 @@ struct Serving<'a> {
     terms: Terms,
     space: Space,
     awaited: Mutex<Awaited<'a>>,
-    /// Another request shares this when it executes this one's writes.
+    /// The reply bytes and the script time used so far. Another request adds to them when it executes this one's writes.
     spent: Arc<Spent>,
 }
 

@@ -45,7 +45,7 @@ struct Waiting {
 #[derive(Default)]
 pub(super) struct Taken(Vec<Waiting>);
 
-/// One of those requests, decoded.
+/// A decoded request that another one has taken over.
 pub(super) struct TakenRequest<'a> {
     pub frame: PointFrame<()>,
     pub ops: Vec<PointOp<'a>>,
