@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     cache::{Applied, Cache, Failure, Reason},
-    usage::{Promise, Reservation},
+    usage::{PROMISED_KEYS_MAX, Promise, Reservation},
 };
 
 /// The minimum and maximum backoff before a transaction is retried.
@@ -193,7 +193,7 @@ impl<'a> Transaction<'a> {
             );
             return Err(Failure::refused(Fault::Unsupported(text)));
         }
-        if self.keys.all.len() > ISOLATED_KEYS_MAX {
+        if self.keys.all.len() > PROMISED_KEYS_MAX {
             self.reserve_memory()?;
         }
         Ok(key)
