@@ -180,6 +180,27 @@ async fn the_reserves_for_raft_and_for_a_reboot_hold_on_ext4_xfs_and_btrfs() {
 
 #[tokio::test]
 #[ignore = "needs root"]
+async fn sqlite_is_read_on_a_full_btrfs_volume_and_survives_a_crash_there() {
+    let (mut fleet, volumes) = start_on(|_, folder| Volume::formatted(folder, "btrfs", &[]), false).await;
+    let api = fleet.api();
+    store(&api, "database", 60).await;
+    store(&api, "memory", 60).await;
+    // Only a page that has been written to the disk needs room when it changes again.
+    for _ in 0..2 {
+        volumes.iter().for_each(Volume::sync);
+        volumes.iter().for_each(Volume::fill);
+    }
+    assert_eq!(stored(&api, "database").await, 60);
+    assert_eq!(stored(&api, "memory").await, 60);
+
+    volumes.iter().for_each(Volume::free);
+    fleet.kill_together(&[0, 1, 2]);
+    resume(&mut fleet, &[0, 1, 2]).await;
+    assert_eq!(stored(&api, "database").await, 60);
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
 async fn stored_items_leave_room_for_the_save_of_those_in_memory() {
     let (mut fleet, _volumes) = start_on(|_, folder| Volume::mount(folder, 128), true).await;
     let (api, pages) = (fleet.api(), fleet.api().in_namespace("pages"));

@@ -312,7 +312,10 @@ impl Fleet {
     /// Sends SIGTERM to the given nodes at the same time, and checks that each of them exits without an error.
     pub fn terminate_together(&mut self, numbers: &[usize]) {
         numbers.iter().for_each(|number| self.process(*number).signal(Signal::TERM));
-        numbers.iter().for_each(|number| assert_eq!(self.wait_end(*number).code(), Some(0), "node {number}"));
+        for number in numbers {
+            let status = self.wait_end(*number);
+            assert!(status.success(), "node {number} ended with {status}:\n{}", self.log(*number));
+        }
     }
 
     /// Returns everything that a node has logged, across restarts.

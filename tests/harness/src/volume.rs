@@ -51,6 +51,12 @@ impl Volume {
         while file.write_all(&[1; 4_096]).is_ok() {}
     }
 
+    /// Writes all changes to the disk, as the kernel does every few seconds.
+    pub fn sync(&self) {
+        let status = Command::new("sync").arg("-f").arg(&self.0).status();
+        assert!(status.expect("sync starts").success(), "the volume cannot be synced");
+    }
+
     /// Takes all free inodes, as another program's small files would.
     pub fn fill_inodes(&self) {
         let create = |number: &u32| File::create(self.0.join(format!("other-program-{number}"))).is_ok();

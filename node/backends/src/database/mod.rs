@@ -34,6 +34,7 @@ mod refusal;
 mod schema;
 mod session;
 mod sqlite;
+mod sqlite_paths;
 mod sqlite_thread;
 mod statement;
 mod url;

@@ -3,7 +3,12 @@
 //! A whole statement crosses to the thread, and its whole result comes back. sqlx's driver hands each row over by itself,
 //! which costs more than finding the row.
 
-use std::{io, path::PathBuf, thread, time::Duration};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    thread,
+    time::Duration,
+};
 
 use rusqlite::{
     Batch, Connection, OpenFlags, Rows, ToSql, TransactionBehavior,
@@ -15,6 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{
     record::{Cell, Record},
+    sqlite_paths::{is_on_btrfs, resolved, with_suffix},
     statement::{Statement, Value},
 };
 
@@ -41,7 +47,7 @@ impl SqliteThread {
         let (report, opened) = oneshot::channel();
         thread::Builder::new().name("sqlite".into()).spawn(move || {
             let _alive = alive;
-            match Connection::open_with_flags(path, flags) {
+            match connect(&path, flags) {
                 Ok(mut connection) => {
                     connection.set_prepared_statement_cache_capacity(STATEMENTS_MAX);
                     drop(report.send(connection.busy_timeout(BUSY_TIMEOUT)));
@@ -81,6 +87,18 @@ impl SqliteThread {
         drop(self.jobs.send(Box::new(move |connection| drop(report.send(work(connection))))).await);
         received(result).await
     }
+}
+
+/// SQLite maps the index of its log (`-shm`) into memory, and even a read changes it. btrfs needs a new block for that, so
+/// on a full volume the kernel would kill the process with SIGBUS. There the index is kept on the heap, which locks other
+/// processes out of the database.
+fn connect(path: &Path, flags: OpenFlags) -> rusqlite::Result<Connection> {
+    if !is_on_btrfs(path) {
+        return Connection::open_with_flags(path, flags);
+    }
+    // An index that a crash has left would never be updated, and a later start would take it for proof of lost commits.
+    drop(fs::remove_file(with_suffix(&resolved(path), "-shm")));
+    Connection::open_with_flags_and_vfs(path, flags, "unix-excl")
 }
 
 async fn received<T>(result: oneshot::Receiver<rusqlite::Result<T>>) -> sqlx::Result<T> {

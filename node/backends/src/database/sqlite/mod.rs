@@ -21,6 +21,7 @@ use super::{
     Database, column,
     connections::{Access, Connections},
     dialect::Dialect,
+    sqlite_paths::{resolved, with_suffix},
     statement::Statement,
 };
 use crate::{
@@ -209,15 +210,4 @@ fn remove(database: &Path) -> io::Result<()> {
 
 fn unless_missing(done: io::Result<()>) -> io::Result<()> {
     done.or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
-}
-
-/// SQLite keeps its other files next to the target of a link.
-fn resolved(path: &Path) -> PathBuf {
-    path.canonicalize().unwrap_or_else(|_| path.to_owned())
-}
-
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut path = path.as_os_str().to_owned();
-    path.push(suffix);
-    path.into()
 }

@@ -11,7 +11,7 @@ use std::{
     path::Path,
 };
 
-use super::with_suffix;
+use crate::database::sqlite_paths::with_suffix;
 
 const HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
