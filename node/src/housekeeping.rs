@@ -231,7 +231,7 @@ async fn run_steps(node: &Node, engine: &Engine) {
 /// Logs a warning if the item limit causes evictions although memory is free. Returns whether it logged one, so that
 /// the caller warns only once.
 fn warn_of_item_limit(engine: &Engine) -> bool {
-    let ((items, bytes), (max_items, max_bytes)) = (engine.held(), engine.limits());
+    let ((items, bytes), (max_items, max_bytes)) = (engine.occupancy(), engine.limits());
     let room = Room { items, bytes, max_items, max_bytes };
     if room.is_short_of_items() {
         tracing::warn!("this node is {room}");

@@ -35,7 +35,7 @@ pub(crate) fn convergence_problems(world: &World, are_equal: bool) -> Vec<String
         if are_equal && engine.is_some_and(|engine| engine.applied_index() < state.applied) {
             why.push(format!("{:?} does not act by the newest state", machine.id));
         }
-        if are_equal && engine.is_some_and(|engine| excess(engine.held(), engine.limits()) != (0, 0)) {
+        if are_equal && engine.is_some_and(|engine| excess(engine.occupancy(), engine.limits()) != (0, 0)) {
             why.push(format!("{:?} holds more than it may", machine.id));
         }
         if are_equal

@@ -27,7 +27,7 @@ impl Engine {
                 }
                 adviser.simulations.counts()
             });
-            let (items, bytes) = self.held();
+            let (items, bytes) = self.occupancy();
             let (is_enabled, auto_policy) = (counts.is_some(), self.shared.auto_policy.get());
             SimulationsReply { is_enabled, auto_policy, items, bytes, counts: counts.unwrap_or_default() }
         })
@@ -100,7 +100,7 @@ impl<'a> Simulator<'a> {
         let left =
             Size { items: (limits.items - items as f64).max(0.0), bytes: (limits.bytes - bytes as f64).max(0.0) };
         let led = view.is_led.iter().filter(|is_led| **is_led).count();
-        let share = led.max(1) as f64 / view.held_ranges.max(1) as f64;
+        let share = led.max(1) as f64 / view.hosted_ranges.max(1) as f64;
         Some(Conditions {
             limits,
             size: left.times(share),

@@ -90,7 +90,7 @@ impl Engine {
         let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
         let incarnation = state.nodes.get(&me).and_then(|node| node.incarnation).map(|incarnation| incarnation.0);
         let is_absent = state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&me));
-        let (mut outputs, is_first) = (Vec::new(), self.view.load().held_ranges == 0);
+        let (mut outputs, is_first) = (Vec::new(), self.view.load().hosted_ranges == 0);
         for shard in &self.shards {
             let count = shard.lock().parts.len();
             for at in 0..count {

@@ -68,7 +68,7 @@ impl Warnings {
         let Some(engine) = base.engine() else { return self.fixed_notes.clone() };
         let resident = self.memory.as_deref().and_then(|memory| resident::note(memory, engine));
         let (bytes, fill_rate) =
-            (engine.limits().1.max(engine.held().1), base.control.state().settings.fill_bytes_per_s);
+            (engine.limits().1.max(engine.occupancy().1), base.control.state().settings.fill_bytes_per_s);
         let stop = self.stop_timeout.and_then(|timeout| timeout.note(bytes, self.saved.is_some(), fill_rate));
         resident.into_iter().chain(stop).chain(self.fixed_notes.iter().cloned()).collect()
     }
@@ -97,7 +97,7 @@ impl Warnings {
         let state = base.control.own_state();
         base.control.incarnation().filter(|start| start.0 <= state.applied)?;
         let mut warnings = (self.settings)(&state, base.control.node_id()?);
-        let bytes = max_memory(&state).max(base.engine().map_or(0, |engine| engine.held().1));
+        let bytes = max_memory(&state).max(base.engine().map_or(0, |engine| engine.occupancy().1));
         warnings.extend(self.saved.as_ref().and_then(|saved| saved.space_warning(bytes)));
         Some(warnings)
     }
@@ -116,7 +116,7 @@ fn about_foreign_peer(base: &Base, address: &str) -> String {
     let advice = if state.nodes.values().any(|node| node.addresses.rpc == address) {
         "The node at that address was a member here, and has probably lost its data folder and formed a new cluster. If so, \
          start that node afresh with RINGHOLD_JOIN set to this one. Keep this node's folder"
-    } else if is_alone && base.engine().is_some_and(|engine| engine.held().0 == 0) {
+    } else if is_alone && base.engine().is_some_and(|engine| engine.occupancy().0 == 0) {
         "This node is alone and holds no items. To join that cluster, start this node with an empty data folder"
     } else {
         "Correct the setting, and keep this node's folder. `ringhold backup` and `restore` move items between clusters"

@@ -16,7 +16,7 @@ use crate::node::Node;
 pub(super) async fn run(node: &Node, me: NodeId, signal: Signal) {
     let control = &node.base.control;
     let (bytes, fill_rate) =
-        (node.engine().map_or(0, |engine| engine.held().1), control.state().settings.fill_bytes_per_s);
+        (node.engine().map_or(0, |engine| engine.occupancy().1), control.state().settings.fill_bytes_per_s);
     let wait_max = node.settings.stop_timeout.peer_wait(bytes, node.persistence.is_enabled(), fill_rate);
     let (mut peers, mut last) = (Peers::new(&node.base, &node.replication.reach, me), Vec::new());
     let waiting = async {

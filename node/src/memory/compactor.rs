@@ -126,7 +126,7 @@ async fn compact(memory: &ProcessMemory, engines: &[&Engine], cause: Cause, star
 }
 
 fn sample(engines: &[&Engine]) -> Sample {
-    let charged = engines.iter().map(|engine| engine.held().1).sum();
+    let charged = engines.iter().map(|engine| engine.occupancy().1).sum();
     Sample { at: Instant::now(), resident: Resident::now().anonymous, charged }
 }
 

@@ -86,7 +86,7 @@ pub(super) fn register_zones(registry: &mut Registry, base: &Base, holders: Opti
     let (state, status) = (base.control.state(), base.control.status());
     let members = state.ranges.iter().flat_map(|range| range.in_sync.iter().chain(&range.pending));
     let ranges = members.filter(|member| Some(member.node) == status.node).count() as u64;
-    let (items, bytes) = base.engine().map_or((0, 0), |engine| engine.held());
+    let (items, bytes) = base.engine().map_or((0, 0), |engine| engine.occupancy());
     let is_living = |node| holders.is_none_or(|holders| holders.contains(&node));
     let family = Family::<[(&'static str, String); 2], Gauge>::default();
     for (zone, shortfalls) in state.zone_shortfalls(&status.voters, is_living, Sample { ranges, items, bytes }) {

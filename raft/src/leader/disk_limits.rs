@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{NodeId, cluster::ClusterState};
 
-use super::room::{Capacities, Room, held_ranges};
+use super::room::{Capacities, Room, hosted_ranges};
 
 /// The percentage of a node's room that a plan fills. The rest allows for large ranges and for further writes.
 const FILLED_PERCENT: usize = 90;
@@ -22,7 +22,7 @@ pub(super) struct DiskLimits<'a> {
 
 impl<'a> DiskLimits<'a> {
     pub(super) fn new(state: &'a ClusterState, room: &'a Room) -> Self {
-        let (planned, held) = (counts(state.plan.as_ref().map_or(&[], |plan| &plan.owners)), held_ranges(state));
+        let (planned, held) = (counts(state.plan.as_ref().map_or(&[], |plan| &plan.owners)), hosted_ranges(state));
         let limit = |(node, capacity): (&NodeId, &usize)| {
             let fitting = Some(count(&planned, node)).filter(|planned| planned <= capacity).unwrap_or(0);
             (*node, fitting.max(count(&held, node)).max(capacity * FILLED_PERCENT / 100))

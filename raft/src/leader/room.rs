@@ -46,7 +46,7 @@ pub(super) async fn measure(shared: Arc<Shared>, state: Arc<ClusterState>, nodes
         }
     }
     let reports: Vec<NodeStats> = stats.join_all().await.into_iter().flatten().map(|reply| reply.stats).collect();
-    let (mut memory, held) = (capacities(&state, &reports), held_ranges(&state));
+    let (mut memory, held) = (capacities(&state, &reports), hosted_ranges(&state));
     for (node, report) in shared.disks.current() {
         if let Some((capacity, further)) = memory.get_mut(&node).zip(report.further_ranges) {
             *capacity = (*capacity).min(held.get(&node).copied().unwrap_or(0) + further as usize);
@@ -60,7 +60,7 @@ pub(super) async fn measure(shared: Arc<Shared>, state: Arc<ClusterState>, nodes
 /// A node's own rows count as room, because they are of its ranges or about to be deleted. The size of a range is the median
 /// of what the nodes need for one, so that those with such leftovers do not distort it.
 pub(super) fn disk_capacities(state: &ClusterState, reports: &BTreeMap<NodeId, Vec<VolumeRoom>>) -> Capacities {
-    let (held, ranges) = (held_ranges(state), state.ranges.len() as u64);
+    let (held, ranges) = (hosted_ranges(state), state.ranges.len() as u64);
     let mut sizes = BTreeMap::<Backend, Vec<DiskRoom>>::new();
     for (volumes, held) in reports.iter().filter_map(|(node, volumes)| Some((volumes, *held.get(node)? as u64))) {
         for (store, used) in volumes.iter().flat_map(|volume| &volume.used) {
@@ -84,7 +84,7 @@ pub(super) fn disk_capacities(state: &ClusterState, reports: &BTreeMap<NodeId, V
 /// Returns the number of ranges with which each node would reach the first of its limits. Keys spread evenly, so every
 /// further range is taken to have the average size.
 pub(super) fn capacities(state: &ClusterState, reports: &[NodeStats]) -> Capacities {
-    let held = held_ranges(state);
+    let held = hosted_ranges(state);
     let held_by = |report: &NodeStats| held.get(&report.node).copied().unwrap_or(0);
     let ranges = reports.iter().map(held_by).sum::<usize>() as u128;
     let mut totals = BTreeMap::<Limit, u128>::new();
@@ -102,7 +102,7 @@ pub(super) fn capacities(state: &ClusterState, reports: &[NodeStats]) -> Capacit
 }
 
 /// Counts each node's in-sync replicas.
-pub(super) fn held_ranges(state: &ClusterState) -> BTreeMap<NodeId, usize> {
+pub(super) fn hosted_ranges(state: &ClusterState) -> BTreeMap<NodeId, usize> {
     let mut held = BTreeMap::new();
     for member in state.ranges.iter().flat_map(|record| &record.in_sync) {
         *held.entry(member.node).or_default() += 1;

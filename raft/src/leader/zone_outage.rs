@@ -14,7 +14,7 @@ use ringhold_model::{
 
 use super::{
     facts::{Facts, absence_timeout_ms},
-    room::{Capacities, held_ranges},
+    room::{Capacities, hosted_ranges},
 };
 
 /// The leader's knowledge of a zone's outage.
@@ -58,7 +58,7 @@ impl ZoneOutage {
         memory: &Capacities,
         owners: &mut [Vec<NodeId>],
     ) {
-        let (state, down, held) = (facts.state, down_zones(facts, absent), held_ranges(facts.state));
+        let (state, down, held) = (facts.state, down_zones(facts, absent), hosted_ranges(facts.state));
         let mut free = memory.clone();
         free.iter_mut().for_each(|(id, free)| *free = free.saturating_sub(held.get(id).copied().unwrap_or(0)));
         let mut take_room = |id: &NodeId| free.get_mut(id).filter(|free| **free > 0).map(|free| *free -= 1).is_some();

@@ -17,7 +17,7 @@ impl Invariant {
         let mut found = Vec::new();
         for machine in &world.nodes {
             let Some(engine) = machine.process.as_ref().and_then(|process| process.node.engine()) else { continue };
-            let (items, bytes) = excess(engine.held(), engine.limits());
+            let (items, bytes) = excess(engine.occupancy(), engine.limits());
             let overdrawn = engine.overdrawn();
             let settled = self.0.entry((machine.id, machine.boot)).or_default();
             if (items, bytes) == (0, 0) {

@@ -20,7 +20,7 @@ pub(super) struct RangeChanges {
 
 /// The data that a node still has of the ranges that it leaves.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Held<'a> {
+pub(super) struct Retained<'a> {
     pub(super) saved: Option<&'a SavedRanges>,
     /// If its disks have all their rows, the nodes in whose ranges it need not stand by, because they are serving.
     pub(super) rows_unless: Option<&'a [NodeId]>,
@@ -80,7 +80,7 @@ impl ClusterState {
         heirs: impl IntoIterator<Item = NodeId>,
         had_data: bool,
     ) -> RangeChanges {
-        self.end_unsaved_memberships(index, (leaver, Held::default()), heirs, had_data)
+        self.end_unsaved_memberships(index, (leaver, Retained::default()), heirs, had_data)
     }
 
     /// Like [`Self::end_memberships`], but `leaver` stays in the ranges that it has saved and in which it is still in
@@ -91,7 +91,7 @@ impl ClusterState {
     pub(super) fn end_unsaved_memberships(
         &mut self,
         index: u64,
-        (leaver, Held { saved, rows_unless }): (NodeId, Held<'_>),
+        (leaver, Retained { saved, rows_unless }): (NodeId, Retained<'_>),
         heirs: impl IntoIterator<Item = NodeId>,
         had_data: bool,
     ) -> RangeChanges {

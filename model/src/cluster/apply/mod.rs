@@ -38,7 +38,7 @@ mod standbys;
 pub use nodes::{WEIGHT_MAX, WEIGHT_PLAIN, ZONE_BYTES_MAX};
 pub use settings::{COPIES_MAX, WAIT_MAX_S};
 
-use self::loss::Held;
+use self::loss::Retained;
 use super::{
     audit::Caller,
     command::{Command, Outcome, Proposal, Rejection, RequestId},
@@ -83,15 +83,15 @@ impl ClusterState {
                 self.register(index, *birth, addresses, zone, *weight)
             }
             Command::NodeStart { node, birth, boot, addresses, zone, weight } => {
-                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), Held::default())
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), Retained::default())
             }
             Command::NodeResume { node, birth, boot, addresses, zone, weight, saved } => {
-                let held = Held { saved: Some(saved), rows_unless: None };
-                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), held)
+                let retained = Retained { saved: Some(saved), rows_unless: None };
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), retained)
             }
             Command::NodeReturn { node, birth, boot, addresses, zone, weight, saved, serving } => {
-                let held = Held { saved: saved.as_ref(), rows_unless: Some(serving) };
-                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), held)
+                let retained = Retained { saved: saved.as_ref(), rows_unless: Some(serving) };
+                self.start_node(index, *node, (*birth, *boot), (addresses, zone, *weight), retained)
             }
             Command::SetPlan { owners, computed_at, absent } => self.set_plan(index, owners, *computed_at, absent),
             Command::CancelMoves => Ok(self.cancel_moves(index)),

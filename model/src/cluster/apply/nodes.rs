@@ -2,7 +2,7 @@
 
 use std::iter;
 
-use super::loss::Held;
+use super::loss::Retained;
 use crate::{
     cluster::{
         command::{Outcome, Rejection, Reply},
@@ -101,7 +101,7 @@ impl ClusterState {
         id: NodeId,
         (birth, boot): (u64, u64),
         (addresses, zone, weight): (&Addresses, &str, u32),
-        mut held: Held<'_>,
+        mut retained: Retained<'_>,
     ) -> Outcome {
         check_zone_and_weight(zone, weight)?;
         let node = self.starting_node(id, birth)?;
@@ -127,10 +127,10 @@ impl ClusterState {
         }
         // The file is void if another incarnation has started since it was written, because that one may have
         // acknowledged writes.
-        held.saved = held.saved.filter(|saved| known.0 <= saved.boot || FailPoint::ReuseSavedRanges.is_set());
+        retained.saved = retained.saved.filter(|saved| known.0 <= saved.boot || FailPoint::ReuseSavedRanges.is_set());
         // The memberships that were not saved end. That counts as data loss only if the node has run before. If it
         // replaces a wiped node, that loss was already counted at its registration.
-        self.end_unsaved_memberships(index, (id, held), iter::repeat(id), known.1.is_some());
+        self.end_unsaved_memberships(index, (id, retained), iter::repeat(id), known.1.is_some());
         Ok(Reply::Started(Incarnation(index)))
     }
 

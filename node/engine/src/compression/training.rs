@@ -62,7 +62,7 @@ impl Trainer<'_> {
         let current = self.info.sealing.dictionary.as_ref()?;
         current.schedule.note_sample(now.mono_ms);
         let sample = Sample::take(self.engine, self.info);
-        let needed = CLUSTER_VALUES_MIN * view.held_ranges / view.is_led.len() as u64;
+        let needed = CLUSTER_VALUES_MIN * view.hosted_ranges / view.is_led.len() as u64;
         let has_enough = sample.suitable.len() >= VALUES_MIN && sample.suitable_in_space() >= needed;
         // Only a small space is cheap enough to be sampled again soon.
         if !has_enough && !sample.is_partial {

@@ -125,7 +125,7 @@ impl Protection<'_> {
             return;
         }
         let share = |reserved: &Reserved| {
-            (u128::from((limit.reserved)(&reserved.reservation)) * u128::from(view.held_ranges)) >> shared.range_bits
+            (u128::from((limit.reserved)(&reserved.reservation)) * u128::from(view.hosted_ranges)) >> shared.range_bits
         };
         let shares: u128 = view.reserved.iter().map(share).sum();
         let granted = shares.min(max / 2);

@@ -9,7 +9,7 @@
 //! record is inserted and released only after it is removed.
 //!
 //! Reading order: `block` (with `head`, `allocation` and `shared_bytes`), `slab`, `index`, `charge`, `budget`, then `wheel`, `due` and
-//! `field_schedule` for expiry. `stub`, `held` and `rows` cover values that a backend stores. `tags` and `key_tree`
+//! `field_schedule` for expiry. `stub`, `residence` and `rows` cover values that a backend stores. `tags` and `key_tree`
 //! (with `directory` and `key_leaf`) find records by tag and by prefix.
 
 mod actors;
@@ -21,13 +21,13 @@ mod directory;
 pub(super) mod due;
 mod field_schedule;
 mod head;
-mod held;
 pub(super) mod index;
 mod key_leaf;
 mod key_tree;
 pub(super) mod prefetch;
 pub(super) mod reason;
 pub(super) mod removals;
+mod residence;
 mod rows;
 mod shared_bytes;
 pub(super) mod slab;

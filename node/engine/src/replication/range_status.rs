@@ -56,7 +56,7 @@ impl Engine {
     }
 
     /// Returns the items and bytes that count towards the node's limits.
-    pub fn held(&self) -> (u64, u64) {
+    pub fn occupancy(&self) -> (u64, u64) {
         (self.shared.total.items(), self.shared.total.bytes())
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct View {
     /// Those of `spaces` that compress with a dictionary.
     pub with_dictionary: Vec<Arc<SpaceInfo>>,
     /// The number of ranges of which this node is a member.
-    pub held_ranges: u64,
+    pub hosted_ranges: u64,
     /// For each range, whether this node is its primary.
     pub is_led: Vec<bool>,
     /// The fewest in-sync members that a range needs to accept writes.
@@ -157,7 +157,7 @@ impl Registry {
             external,
             reserved: Vec::new(),
             with_dictionary: Vec::new(),
-            held_ranges: 0,
+            hosted_ranges: 0,
             is_led: Vec::new(),
             min_in_sync: 1,
             hash_seed: 0,
@@ -177,7 +177,7 @@ impl Registry {
         let is_held =
             |record: &&RangeRecord| record.in_sync.iter().chain(&record.pending).any(|member| member.node == me);
         View {
-            held_ranges: state.ranges.iter().filter(is_held).count() as u64,
+            hosted_ranges: state.ranges.iter().filter(is_held).count() as u64,
             is_led: state.ranges.iter().map(|record| record.primary == Some(me)).collect(),
             index: state.applied,
             min_in_sync: state.settings.min_in_sync,

@@ -70,7 +70,7 @@ fn situations(records: u64) -> Vec<Peaks> {
         }),
         measure(rig, "lower max_items", |rig| visits::count(|| rig.configure(DEFAULT, limited(records * 5 / 6)))),
         measure(rig, "lower max_memory", |rig| {
-            let max_memory = rig.engine.held().1 * 4 / 5;
+            let max_memory = rig.engine.occupancy().1 * 4 / 5;
             visits::count(|| rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() }))
         }),
         measure(rig, "first limit of a namespace", |rig| {
@@ -78,14 +78,14 @@ fn situations(records: u64) -> Vec<Peaks> {
             request(rig, true)
         }),
         measure(rig, "wipe", |rig| {
-            assert_eq!(rig.engine.held().0, records / 2);
+            assert_eq!(rig.engine.occupancy().0, records / 2);
             for record in &mut rig.state.ranges[1..] {
                 (record.resets, record.epoch) = (1, Epoch(1_000));
             }
             visits::count(|| rig.apply())
         }),
     ];
-    assert!(rig.engine.held().0 < records / 4);
+    assert!(rig.engine.occupancy().0 < records / 4);
     peaks
 }
 

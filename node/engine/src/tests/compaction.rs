@@ -55,7 +55,7 @@ fn records_keep_their_values_tags_ttls_and_eviction_order() {
             rig.settle();
             let keys = rig.keys(None, 100);
             assert!(keys.iter().all(|key| rig.peek(key).unwrap() == key.as_bytes()));
-            assert_eq!((rig.engine.held().0, rig.remove(None, &["all"])), (keys.len() as u64, keys.len() as u64));
+            assert_eq!((rig.engine.occupancy().0, rig.remove(None, &["all"])), (keys.len() as u64, keys.len() as u64));
             keys
         });
         // W-TinyLFU's smaller sketch gives other estimates.
@@ -67,7 +67,7 @@ fn records_keep_their_values_tags_ttls_and_eviction_order() {
 fn an_invalidation_misses_no_record_beside_a_compaction() {
     let (rig, compactions) = (sparse(Strategy::Lru), AtomicU32::new(0));
     let between_locks = || {
-        if !rig.engine.shards[0].is_locked() && rig.engine.held().0 < KEPT {
+        if !rig.engine.shards[0].is_locked() && rig.engine.occupancy().0 < KEPT {
             compactions.fetch_add(1, Relaxed);
             compact(&rig);
         }

@@ -77,7 +77,7 @@ fn the_first_thousand_values_get_a_dictionary_and_shrink_in_place() {
     let (report, stats) = (rig.report(), rig.stats());
     assert!(report.bytes * 2 < before, "{report:?}, {before} before");
     assert!(stats.compression_ratio().unwrap() > 4.0, "{stats:?}");
-    assert_eq!([stats.bytes, rig.engine.held().1], [report.bytes + report.dictionary_bytes; 2]);
+    assert_eq!([stats.bytes, rig.engine.occupancy().1], [report.bytes + report.dictionary_bytes; 2]);
     rig.put_documents(0, 1_000..2_000);
     assert!(rig.report().bytes < before);
     rig.assert_documents(0, 0..2_000);
@@ -170,7 +170,7 @@ fn a_clear_frees_the_dictionary_even_if_a_write_raced_it() {
     assert_eq!(rig.report().dictionaries, 1);
     rig.compress();
     rig.assert_documents(0, 0..1);
-    assert_eq!((rig.report().dictionaries, rig.engine.held().1), (0, rig.report().bytes));
+    assert_eq!((rig.report().dictionaries, rig.engine.occupancy().1), (0, rig.report().bytes));
 }
 
 #[test]
@@ -216,7 +216,7 @@ fn a_full_namespace_evicts_its_own_items_for_its_dictionary() {
     rig.compress();
     rig.compress();
     rig.namespace = DEFAULT;
-    assert_eq!((rig.engine.held(), rig.engine.dictionary_bytes()), ((1, rig.stats().bytes), 0));
+    assert_eq!((rig.engine.occupancy(), rig.engine.dictionary_bytes()), ((1, rig.stats().bytes), 0));
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn expired_fields_are_freed_and_reported_without_being_read() {
             rig.settle();
             assert_eq!(stored_fields(&rig, "h"), fields);
         }
-        assert_eq!(rig.engine.held(), (0, 0));
+        assert_eq!(rig.engine.occupancy(), (0, 0));
         let Poll::Ready(Ok(Some(page))) = rig.engine.poll_changes(&request, Some(start), None, rig.now) else {
             panic!()
         };
@@ -94,7 +94,7 @@ fn a_sweep_of_a_large_hash_removes_only_due_fields_and_a_bounded_number_per_step
     let mut rig = Rig::new(unlimited());
     let value = staggered(100_000, rig.now.wall_ms);
     store(&mut rig, "h", &value);
-    let (_, bytes) = rig.engine.held();
+    let (_, bytes) = rig.engine.occupancy();
     for gone in 1..=2_000 {
         rig.advance(1);
         assert!(!rig.engine.step(rig.now));
@@ -103,12 +103,12 @@ fn a_sweep_of_a_large_hash_removes_only_due_fields_and_a_bounded_number_per_step
     rig.advance(8_000);
     assert!(rig.engine.step(rig.now) && stored_fields(&rig, "h") > 96_000);
     rig.settle();
-    assert!(stored_fields(&rig, "h") == 90_000 && rig.engine.held().1 < bytes * 95 / 100);
+    assert!(stored_fields(&rig, "h") == 90_000 && rig.engine.occupancy().1 < bytes * 95 / 100);
     rig.advance(50_000);
     assert_eq!(run(&mut rig, "h", "hlen h; hpttl h fields 2 59999 60000").as_deref(), Ok(":40000 *2 :-2 :1"));
     rig.advance(40_000);
     assert!(!rig.engine.step(rig.now), "a hash whose fields have all expired is removed at once");
-    assert_eq!(rig.engine.held(), (0, 0));
+    assert_eq!(rig.engine.occupancy(), (0, 0));
 }
 
 #[test]

@@ -124,6 +124,6 @@ fn records_expire_although_roles_and_records_change_while_they_are_being_listed(
         check_lists(&rig);
         rig.advance(1_000);
         rig.settle();
-        assert_eq!(rig.engine.held(), (0, 0), "{strategy}");
+        assert_eq!(rig.engine.occupancy(), (0, 0), "{strategy}");
     }
 }

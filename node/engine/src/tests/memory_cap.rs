@@ -24,7 +24,7 @@ fn the_cap_replaces_only_a_higher_limit() {
     for (max_memory, limit) in [(CAP / 2, CAP / 2), (2 * CAP, CAP), (0, CAP), (CAP * 3 / 2, CAP * 3 / 2)] {
         rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() });
         (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
-        assert!((limit * 9 / 10..=limit).contains(&rig.engine.held().1), "{max_memory}");
+        assert!((limit * 9 / 10..=limit).contains(&rig.engine.occupancy().1), "{max_memory}");
     }
 }
 
@@ -38,7 +38,7 @@ fn loading_ends_at_the_cap_and_keeps_all_that_was_saved_under_it() {
         let mut loader = Loader::new(capped(), &rig.state, ME, 0, rig.now);
         let loaded = rig.engine.save(rig.now, |part| loader.add(part.clone()).ok_or(()));
         assert_eq!((loaded.is_ok(), loader.is_full()), (fits, !fits));
-        assert!((CAP * 9 / 10..CAP * 11 / 10).contains(&loader.finish().held().1));
+        assert!((CAP * 9 / 10..CAP * 11 / 10).contains(&loader.finish().occupancy().1));
     }
 }
 
@@ -77,10 +77,10 @@ fn store_files(rig: &mut Rig, count: u64) -> (u64, u64) {
 fn stubs_count_with_their_own_size_and_never_with_their_values_or_limits() {
     let mut rig = with_files();
     (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
-    assert!(rig.engine.held().1 > CAP * 9 / 10, "an unlimited backend without items takes nothing");
+    assert!(rig.engine.occupancy().1 > CAP * 9 / 10, "an unlimited backend without items takes nothing");
     let (bytes, count) = store_files(&mut rig, 150);
     assert_eq!(count, 150, "values of more than the cap are all kept");
-    assert!((CAP * 9 / 10..=CAP).contains(&(rig.engine.held().1 + bytes)), "{bytes}");
+    assert!((CAP * 9 / 10..=CAP).contains(&(rig.engine.occupancy().1 + bytes)), "{bytes}");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn stubs_use_the_room_that_memory_leaves_and_give_half_of_it_back() {
     (0..2_000).for_each(|n| rig.put(&n.to_string(), b"1"));
     let (bytes, _) = store_files(&mut rig, 100);
     assert!(
-        [bytes, rig.engine.held().1].iter().all(|bytes| (CAP * 4 / 10..=CAP * 52 / 100).contains(bytes)),
+        [bytes, rig.engine.occupancy().1].iter().all(|bytes| (CAP * 4 / 10..=CAP * 52 / 100).contains(bytes)),
         "{bytes}"
     );
 }

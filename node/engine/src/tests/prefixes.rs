@@ -218,14 +218,14 @@ fn a_removal_through_the_index_takes_stale_records_too() {
     rig.set("stale", &New { ttl: Ttl::ThenStale { ttl_ms: Some(10), stale_ms: 1_000 }, ..New::value(b"1") });
     rig.advance(10);
     rig.settle();
-    assert_eq!((count(&rig, "st*"), rig.engine.held().0), (0, 1_001));
-    assert_eq!((rig.remove(Some("st*"), &[]), rig.engine.held().0), (0, 1_000));
+    assert_eq!((count(&rig, "st*"), rig.engine.occupancy().0), (0, 1_001));
+    assert_eq!((rig.remove(Some("st*"), &[]), rig.engine.occupancy().0), (0, 1_000));
 }
 
 #[test]
 fn an_index_counts_against_the_limit_until_it_is_dropped() {
     let mut rig = users(2, 4_000);
-    let max_memory = rig.engine.held().1;
+    let max_memory = rig.engine.occupancy().1;
     rig.configure(DEFAULT, CacheConfig { max_memory, ..unlimited() });
     let ends: [fn(&mut Rig); 3] = [
         |rig| rig.advance(UNUSED_MS_MAX),
@@ -235,12 +235,12 @@ fn an_index_counts_against_the_limit_until_it_is_dropped() {
     for end in ends {
         (0..4_000).for_each(|n| rig.put(&user(n), b"1"));
         build_index(&rig);
-        let ((items, bytes), index) = (rig.engine.held(), rig.engine.prefix_index_bytes());
+        let ((items, bytes), index) = (rig.engine.occupancy(), rig.engine.prefix_index_bytes());
         assert!(bytes <= max_memory && items > 3_500 && index >= 4 * items, "{items} items, {bytes} and {index} bytes");
         assert_eq!(bytes, rig.stats().bytes + index);
         end(&mut rig);
         rig.settle();
-        assert_eq!((rig.engine.prefix_index_bytes(), rig.engine.held().1), (0, rig.stats().bytes));
+        assert_eq!((rig.engine.prefix_index_bytes(), rig.engine.occupancy().1), (0, rig.stats().bytes));
     }
 }
 

@@ -94,7 +94,7 @@ pub(super) async fn run(tiering: &Tiering) {
         if applied != recorded_at && record(tiering, data, &mut recorded).await {
             recorded_at = applied;
         }
-        let saved_bytes = tiering.engine().filter(|_| *persists).map_or(0, |engine| engine.held().1);
+        let saved_bytes = tiering.engine().filter(|_| *persists).map_or(0, |engine| engine.occupancy().1);
         beside_save.iter().for_each(|store| store.disk.set_saved_bytes(saved_bytes));
         let folders = tiering.set_aside.folders.lock().clone();
         for folder in folders {

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::leader::{
     plan::Planner,
-    room::{Room, disk_capacities, held_ranges},
+    room::{Room, disk_capacities, hosted_ranges},
 };
 
 const AMPLE: usize = 1_000;
@@ -43,7 +43,7 @@ fn measure(planner: &mut Planner, world: &mut World, disks: &[usize], memory: us
 fn replan(planner: &mut Planner, world: &mut World, disks: &[usize]) -> Option<Vec<usize>> {
     measure(planner, world, disks, AMPLE);
     carry_out(planner, world)?;
-    let held = held_ranges(&world.state);
+    let held = hosted_ranges(&world.state);
     Some(world.state.nodes.keys().map(|id| held.get(id).copied().unwrap_or(0)).collect())
 }
 
@@ -90,7 +90,7 @@ fn a_restarted_node_loses_the_ranges_that_no_longer_fit_only_to_free_memory() {
         let mut world = after_a_return("aaa");
         carry_out(&mut Planner::default(), &mut world).unwrap();
         world.state.ranges.iter_mut().for_each(|record| record.in_sync.retain(|member| member.node != NodeId(3)));
-        let (on_others, planner) = (held_ranges(&world.state).values().sum::<usize>(), &mut Planner::measuring());
+        let (on_others, planner) = (hosted_ranges(&world.state).values().sum::<usize>(), &mut Planner::measuring());
         measure(planner, &mut world, &[AMPLE, AMPLE, capacity], memory);
         assert_eq!(carry_out(planner, &mut world), replicas.map(|replicas| replicas.max(on_others + 18)));
     }
@@ -124,11 +124,11 @@ proptest! {
     #[test]
     fn plans_fit_keep_their_replicas_and_come_to_rest(disks in vec(0..70_usize, 5)) {
         let (mut world, planner) = (after_a_return("abcab"), &mut Planner::measuring());
-        let before = held_ranges(&world.state);
+        let before = hosted_ranges(&world.state);
         let plans: Vec<_> = (0..8).map(|_| replan(planner, &mut world, &disks)).collect();
         prop_assert!(plans[0].is_some() && plans[7].is_none(), "{:?}", plans);
         prop_assert!(world.state.ranges.iter().all(|record| record.in_sync.len() == 2));
-        for (node, held) in held_ranges(&world.state) {
+        for (node, held) in hosted_ranges(&world.state) {
             prop_assert!(held <= disks[node.0 as usize - 1].max(before.get(&node).copied().unwrap_or(0)), "{}", node);
         }
     }

@@ -13,7 +13,7 @@ use ringhold_model::{
 use super::world::{PLANNED, World};
 use crate::leader::{
     plan::Planner,
-    room::{Room, capacities, held_ranges},
+    room::{Room, capacities, hosted_ranges},
 };
 
 pub(super) const RANGES: usize = 64;
@@ -35,7 +35,7 @@ fn lose_zone_a(world: &mut World) {
 
 /// Carries out the plan that is due if each node has room for `free` more ranges. Returns the number of planned replicas.
 fn replan(planner: &mut Planner, world: &mut World, free: usize) -> Option<usize> {
-    let (held, nodes) = (held_ranges(&world.state), world.facts().eligible_nodes());
+    let (held, nodes) = (hosted_ranges(&world.state), world.facts().eligible_nodes());
     let memory = nodes.iter().map(|id| (*id, held.get(id).unwrap_or(&0) + free)).collect();
     planner.set_room(world.now_ms, Room { nodes, memory, ..Room::default() });
     carry_out(planner, world)
@@ -105,7 +105,7 @@ fn a_drain_during_the_outage_moves_the_replicas_that_keep_ranges_safe() {
     world.leaves(2);
     world.state.nodes_changed_at = world.state.applied + 1;
     assert_eq!(replan(planner, &mut world, 0), Some(2 * RANGES));
-    let held = held_ranges(&world.state);
+    let held = hosted_ranges(&world.state);
     assert_eq!((held.get(&NodeId(2)), held[&NodeId(5)]), (None, RANGES));
 }
 

@@ -56,7 +56,7 @@ pub use dispatch::{
     Afterwards, Counters, Coverage, Entry, Filter, Observer, OwnWrites, Page, PageRequest, Progress, Reads, Tagged,
     UsedBackends,
 };
-pub use operations::{Access, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, Subject, held};
+pub use operations::{Access, Item, One, Operation, Operations, Outcome, OwnedOutcome, Sink, Subject, copy_outcome};
 pub use other_backends::OtherBackends;
 pub use point_request::Request;
 use point_request::WhenHeld;

@@ -193,6 +193,6 @@ impl Operation for One<'_> {
 
 /// Copies an outcome, so that it no longer borrows from the node's response.
 #[inline]
-pub fn held(outcome: &Outcome<'_>) -> OwnedOutcome {
+pub fn copy_outcome(outcome: &Outcome<'_>) -> OwnedOutcome {
     outcome.map(|item| item.map(|bytes| Bytes::copy_from_slice(bytes)), Failure::clone)
 }

@@ -10,9 +10,9 @@ use ringhold_model::{
 
 use super::{
     Admission, Authentication, Cache, Call, Caller, Failure, One, Operations, Outcome, OwnedOutcome, Reads, Reason,
-    Request,
+    Request, copy_outcome,
     dispatch::mock_cluster::{Answer, Asked, MockCluster, NODES, SPACE, alike, each, get, soon, succeed, success},
-    hash, held, id_text,
+    hash, id_text,
 };
 
 const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
@@ -24,7 +24,7 @@ fn cache(mock: &MockCluster, authentication: Option<&Authentication>) -> Cache {
 async fn run(cache: &Cache, caller: &Caller, namespace: &str, ops: &dyn Operations) -> Vec<(usize, OwnedOutcome)> {
     let mut outcomes = Vec::new();
     let call = Call { caller, namespace, reads: Reads::Fresh, deadline: soon() };
-    let mut on_outcome = |at: usize, outcome: Outcome<'_>| outcomes.push((at, held(&outcome)));
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| outcomes.push((at, copy_outcome(&outcome)));
     cache.run(call, &Request::new(ops), &mut on_outcome).await.expect("there is a way to the cluster");
     outcomes
 }

@@ -169,17 +169,17 @@ impl Usage {
     /// Returns whether a connection that holds `own` bytes may take `more`.
     pub(super) fn allows(&self, tenant: &Tenant, own: usize, more: usize) -> bool {
         let limit = self.budget.limit;
-        let (used, held) =
+        let (used, of_tenant) =
             (self.budget.used().saturating_add(more), tenant.totals.bytes.load(Relaxed).saturating_add(more));
         if !self.budget.exceeds(used, SHORT_SIXTHS) {
             return true;
         }
-        if held <= limit / LITTLE_DIVISOR {
+        if of_tenant <= limit / LITTLE_DIVISOR {
             return used <= limit;
         }
         let reserve = limit / RESERVE_DIVISOR;
         let is_alone = self.budget.of_requests().saturating_sub(own) <= reserve;
-        let is_largest = || self.tenants.lock().values().all(|other| other.totals.bytes.load(Relaxed) <= held);
+        let is_largest = || self.tenants.lock().values().all(|other| other.totals.bytes.load(Relaxed) <= of_tenant);
         used <= limit - reserve && (is_alone || !is_largest())
     }
 }

@@ -38,7 +38,7 @@ pub(super) struct MemoryQueue {
     /// The first of the requests that wait while they hold memory has this lock.
     first_holder: tokio::sync::Mutex<()>,
     /// The bytes that those requests hold.
-    held: AtomicUsize,
+    reserved: AtomicUsize,
     gauge: Mutex<Gauge>,
 }
 
@@ -54,11 +54,11 @@ impl Drop for Place<'_> {
 }
 
 /// Counts the memory of a waiting request in its queue until it is dropped.
-struct Held<'q>(&'q MemoryQueue, usize);
+struct Reserved<'q>(&'q MemoryQueue, usize);
 
-impl Drop for Held<'_> {
+impl Drop for Reserved<'_> {
     fn drop(&mut self) {
-        self.0.held.fetch_sub(self.1, SeqCst);
+        self.0.reserved.fetch_sub(self.1, SeqCst);
     }
 }
 
@@ -71,17 +71,17 @@ pub fn hold_in_turn(bytes: usize) -> impl Future<Output = Result<(), OutOfMemory
     hold_beside(0, bytes)
 }
 
-/// Like [`hold_in_turn`], for a request that already holds `held` bytes in a reservation of its own.
+/// Like [`hold_in_turn`], for a request that already has `reserved` bytes in a reservation of its own.
 ///
 /// # Errors
 /// See [`hold_in_turn`].
 #[inline]
-pub async fn hold_beside(held: usize, bytes: usize) -> Result<(), OutOfMemory> {
+pub async fn hold_beside(reserved: usize, bytes: usize) -> Result<(), OutOfMemory> {
     let must_wait = |meter: &mut Meter| {
-        let held = held + meter.request.bytes();
-        let is_new = held <= UNIT_BYTES;
+        let reserved = reserved + meter.request.bytes();
+        let is_new = reserved <= UNIT_BYTES;
         let is_behind = is_new && bytes > UNIT_BYTES && meter.holder.account.tenant.memory_queue.len.load(Relaxed) > 0;
-        (is_behind || !meter.request.try_grow(bytes)).then(|| Request::of(meter, held, bytes))
+        (is_behind || !meter.request.try_grow(bytes)).then(|| Request::of(meter, reserved, bytes))
     };
     match with_meter(must_wait).flatten() {
         None => Ok(()),
@@ -92,7 +92,7 @@ pub async fn hold_beside(held: usize, bytes: usize) -> Result<(), OutOfMemory> {
 /// The current request, while it waits for memory.
 struct Request {
     holder: Arc<Holder>,
-    held: usize,
+    reserved: usize,
     more: usize,
     /// The time since it asked for its turn on the worker.
     age: Duration,
@@ -101,16 +101,16 @@ struct Request {
 
 impl Request {
     #[cold]
-    fn of(meter: &Meter, held: usize, more: usize) -> Self {
+    fn of(meter: &Meter, reserved: usize, more: usize) -> Self {
         let age = Duration::from_nanos(now_ns().saturating_sub(meter.asked_ns));
-        Self { holder: meter.holder.clone(), held, more, age, clients_hang_up: meter.clients_hang_up() }
+        Self { holder: meter.holder.clone(), reserved, more, age, clients_hang_up: meter.clients_hang_up() }
     }
 
     async fn wait(self) -> Result<(), OutOfMemory> {
         let (usage, queue) = (&self.holder.usage, &self.holder.account.tenant.memory_queue);
         let wait_max = Gauge::wait_limit(usage.request_timeout());
-        let has_memory = match self.held {
-            _ if !usage.budget.can_fit(self.held + self.more) => false,
+        let has_memory = match self.reserved {
+            _ if !usage.budget.can_fit(self.reserved + self.more) => false,
             ..=UNIT_BYTES => self.wait_in(queue, wait_max.saturating_sub(self.age).max(FIRST_FOR)).await,
             _ => timeout(wait_max, self.wait_among_holders(queue)).await.is_ok(),
         };
@@ -148,15 +148,15 @@ impl Request {
 
     async fn wait_among_holders(&self, queue: &MemoryQueue) {
         let Holder { usage, account, .. } = &*self.holder;
-        let waiting = queue.held.fetch_add(self.held, SeqCst) + self.held;
-        let _held = Held(queue, self.held);
+        let waiting = queue.reserved.fetch_add(self.reserved, SeqCst) + self.reserved;
+        let _reserved = Reserved(queue, self.reserved);
         // The first request may have counted on this one to release its memory.
         if usage.budget.is_blocked_by(waiting, 0) {
             usage.budget.released.notify_waiters();
         }
         let Some(first) = self.lock_or_pass(&queue.first_holder).await else { return };
         let is_blocked = || {
-            let waiting = queue.held.load(SeqCst);
+            let waiting = queue.reserved.load(SeqCst);
             usage.budget.is_blocked_by(waiting, self.more) || usage.allows(&account.tenant, waiting, self.more)
         };
         if timeout(FIRST_FOR, self.grow(&is_blocked)).await.is_err() {

@@ -21,9 +21,9 @@ const FEW_ARGUMENTS: usize = 4;
 /// The memory of the requests that run together. Dropping it releases that memory.
 #[derive(Default)]
 pub(super) struct Admission {
-    /// The bytes that the admitted requests need, and how many of them are held.
+    /// The bytes that the admitted requests need, and how many of them are reserved.
     needed: usize,
-    held: usize,
+    reserved: usize,
     promise: Promise,
 }
 
@@ -59,11 +59,11 @@ impl Admission {
     #[inline]
     pub(super) fn try_add(&mut self, Need(bytes): Need) -> bool {
         let needed = self.needed + bytes;
-        if needed > self.held + STEP_BYTES {
-            if !usage::try_hold(needed - self.held) {
+        if needed > self.reserved + STEP_BYTES {
+            if !usage::try_hold(needed - self.reserved) {
                 return false;
             }
-            self.set_held(needed);
+            self.set_reserved(needed);
         }
         self.needed = needed;
         true
@@ -71,11 +71,11 @@ impl Admission {
 
     /// Waits until the first request has its memory, so that [`Self::try_add`] admits it. `inbox` holds its bytes.
     pub(super) async fn wait_for(&mut self, Need(bytes): Need, inbox: &Reservation) -> Result<(), OutOfMemory> {
-        usage::hold_beside(inbox.bytes(), bytes).await.map(|()| self.set_held(bytes))
+        usage::hold_beside(inbox.bytes(), bytes).await.map(|()| self.set_reserved(bytes))
     }
 
-    fn set_held(&mut self, bytes: usize) {
-        self.held = bytes;
+    fn set_reserved(&mut self, bytes: usize) {
+        self.reserved = bytes;
         self.promise.resize(bytes.min(ROUND_TRIP_BYTES_MAX));
     }
 
@@ -88,8 +88,8 @@ impl Admission {
 impl Drop for Admission {
     #[inline]
     fn drop(&mut self) {
-        if self.held > 0 {
-            usage::release(self.held);
+        if self.reserved > 0 {
+            usage::release(self.reserved);
         }
     }
 }

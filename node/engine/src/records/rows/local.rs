@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_model::{Epoch, Incarnation, Version, config::Backend};
 
-use super::{Backlog, Held, RecordLocation, StoredState};
+use super::{Backlog, RecordLocation, Residence, StoredState};
 use crate::records::Block;
 
 /// The state of the local disk backends, shared by all shards.
@@ -85,8 +85,12 @@ impl Local {
 
     /// Returns the stored state of the record at a location.
     pub(crate) fn state(&self, location: RecordLocation, block: &Block) -> StoredState {
-        let (held, is_local) = (Held::of(block), self.has_store_of(location.backend, block));
-        StoredState { held, is_local, is_unwritten: (is_local || held != Held::Whole) && self.is_unwritten(location) }
+        let (residence, is_local) = (Residence::of(block), self.has_store_of(location.backend, block));
+        StoredState {
+            residence,
+            is_local,
+            is_unwritten: (is_local || residence != Residence::Whole) && self.is_unwritten(location),
+        }
     }
 
     /// Queues a record to be written to disk. Until then, it pins `bytes`.

@@ -7,7 +7,7 @@ use crate::records::{Block, Reason};
 
 /// Where an item's value is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Held {
+pub(crate) enum Residence {
     /// In memory, without a stub. An item of a local backend has this form until its row is written, and for good if it is short.
     Whole,
     /// In its backend alone.
@@ -23,7 +23,7 @@ pub(crate) enum Held {
 /// The state of one item's storage on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredState {
-    pub held: Held,
+    pub residence: Residence,
     /// Whether the item's store is on this node's disk. The journal does not count.
     pub is_local: bool,
     /// Whether this node's disk may lack the item's row, in its store or in the journal.
@@ -71,7 +71,7 @@ pub(crate) struct RowActions {
     pub hides_row: bool,
 }
 
-impl Held {
+impl Residence {
     pub(crate) fn of(block: &Block) -> Self {
         match block {
             _ if !block.has_row() => Self::Whole,
@@ -87,20 +87,20 @@ impl StoredState {
     /// Returns what follows from an event in this state.
     #[inline]
     pub(crate) fn on(self, event: StoredEvent) -> RowActions {
-        let (none, is_dirty) = (RowActions::default(), self.held == Held::Dirty);
+        let (none, is_dirty) = (RowActions::default(), self.residence == Residence::Dirty);
         match event {
             StoredEvent::Stored { has_row } => {
-                let writes_row = match self.held {
-                    Held::Whole | Held::Stub => self.is_local,
-                    Held::Cached => self.is_local && !has_row,
+                let writes_row = match self.residence {
+                    Residence::Whole | Residence::Stub => self.is_local,
+                    Residence::Cached => self.is_local && !has_row,
                     // The value must be fetched first; see `Engine::valueless`.
-                    Held::Uncached => false,
-                    Held::Dirty => true,
+                    Residence::Uncached => false,
+                    Residence::Dirty => true,
                 };
                 RowActions { writes_row, flushes: is_dirty, ..none }
             }
             StoredEvent::Considered => {
-                let lacks_row = self.held == Held::Cached && self.is_unwritten;
+                let lacks_row = self.residence == Residence::Cached && self.is_unwritten;
                 RowActions { is_pinned: is_dirty || (lacks_row && !FailPoint::DropUnwrittenValues.is_set()), ..none }
             }
             StoredEvent::Flushed => RowActions { deletes_journal_row: is_dirty, ..none },
@@ -117,8 +117,9 @@ impl StoredState {
                 let is_invalidated = reason == Some(Reason::Invalidated);
                 let is_for_replicas =
                     is_invalidated || reason == Some(Reason::Evicted) || (is_dirty && deletion != Deletion::Optional);
-                let deletes_shared_row =
-                    self.held != Held::Whole && reason != Some(Reason::Wiped) && (is_primary || is_for_replicas);
+                let deletes_shared_row = self.residence != Residence::Whole
+                    && reason != Some(Reason::Wiped)
+                    && (is_primary || is_for_replicas);
                 let lacks_journal = is_invalidated && is_dirty && self.is_unwritten;
                 RowActions {
                     deletes_row: (self.is_local || deletes_shared_row).then_some(deletion),
@@ -133,7 +134,7 @@ impl StoredState {
 
 #[cfg(test)]
 mod tests {
-    use super::{Held::*, Reason::*, *};
+    use super::{Reason::*, Residence::*, *};
 
     const EVENTS: [StoredEvent; 4] = [
         StoredEvent::Stored { has_row: false },
@@ -147,7 +148,7 @@ mod tests {
     /// Each state, whether it is local and unwritten, the actions for [`EVENTS`], and those for [`REASONS`] at a primary and at a
     /// replica. The letters are those of [`letters`].
     #[rustfmt::skip]
-    const TABLE: [(Held, bool, bool, &str, &str, &str); 20] = [
+    const TABLE: [(Residence, bool, bool, &str, &str, &str); 20] = [
         (Whole,    false, false, "- - - -",   "- - - - - -",        "- - - - - -"),
         (Whole,    false, true,  "- - - -",   "- - - - - -",        "- - - - - -"),
         (Whole,    true,  false, "w w - -",   "o o o d A A",        "o o o d A A"),
@@ -188,8 +189,8 @@ mod tests {
 
     #[test]
     fn every_event_in_every_state_has_the_listed_consequences() {
-        for (held, is_local, is_unwritten, others, at_primary, at_replica) in TABLE {
-            let state = StoredState { held, is_local, is_unwritten };
+        for (residence, is_local, is_unwritten, others, at_primary, at_replica) in TABLE {
+            let state = StoredState { residence, is_local, is_unwritten };
             let removals =
                 |is_primary| REASONS.map(|reason| letters(state.on(StoredEvent::Removed { reason, is_primary })));
             assert_eq!(EVENTS.map(|event| letters(state.on(event))).join(" "), others, "{state:?}");

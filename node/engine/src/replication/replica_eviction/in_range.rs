@@ -110,7 +110,7 @@ impl Engine {
             let led_bytes: u64 = pools.iter().map(|pool| pool.bytes_of(UNCACHED)).sum();
             let led_ranges = view.is_led.iter().filter(|is_led| **is_led).count().max(1) as u64;
             let max_bytes = limit.and_then(|pool| pool.budget.as_ref()).unwrap_or(&self.shared.total).max_bytes();
-            led_bytes.saturating_mul(view.held_ranges) / led_ranges < max_bytes / STORED_PARTS
+            led_bytes.saturating_mul(view.hosted_ranges) / led_ranges < max_bytes / STORED_PARTS
         };
         let spares = |(_, pools): (_, Vec<_>)| are_few(&pools) || self.spares_stored_items(limit, &pools);
         self.has_tiers() && self.pools_for_shortage(view, shortage.space).is_some_and(spares)

@@ -60,7 +60,7 @@ fn all_nodes_get_the_dictionary_without_any_write_and_shrink_their_own_records()
     assert_eq!(world.have_dictionary(), [true; 3]);
     for node in &world.nodes {
         compress(&node.engine, world.now());
-        let (items, bytes) = node.engine.held();
+        let (items, bytes) = node.engine.occupancy();
         assert!((bytes - node.engine.dictionary_bytes()) / items < text(0).len() as u64);
     }
     (0..2).for_each(|range| world.assert_equal(range));

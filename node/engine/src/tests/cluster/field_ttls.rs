@@ -58,14 +58,14 @@ fn changes_of_ttls_and_expiries_reach_a_replica_as_small_edits() {
     assert_eq!(query(&mut world, 1, &key, "hpttl KEY fields 5 0 1 2 3 9").as_deref(), Ok("*5 :5000 :-1 :-1 :4 :10"));
 
     world.mono_ms += 10;
-    let held = world.nodes[1].engine.held();
+    let held = world.nodes[1].engine.occupancy();
     sweep(&world, 1);
     assert_eq!(query(&mut world, 1, &key, "hlen KEY; hexists KEY 9").as_deref(), Ok(":993 :0"));
-    assert_eq!(world.nodes[1].engine.held(), held, "a replica only hides them");
+    assert_eq!(world.nodes[1].engine.occupancy(), held, "a replica only hides them");
     sweep(&world, 0);
     assert_eq!(query(&mut world, 0, &key, "hlen KEY").as_deref(), Ok(":993"), "before the effect is committed");
     assert!(replicate(&mut world) < 200);
-    assert_ne!(world.nodes[1].engine.held(), held);
+    assert_ne!(world.nodes[1].engine.occupancy(), held);
     world.assert_equal(0);
 }
 
@@ -106,7 +106,7 @@ fn a_replica_that_was_filled_expires_the_fields_after_a_failover() {
     world.mono_ms += 990;
     (0..2).for_each(|node| sweep(&world, node));
     world.nudge_all();
-    assert_eq!([0, 1].map(|node| world.nodes[node].engine.held()), [(0, 0); 2]);
+    assert_eq!([0, 1].map(|node| world.nodes[node].engine.occupancy()), [(0, 0); 2]);
 }
 
 #[test]
@@ -126,5 +126,5 @@ fn deadlines_run_on_while_a_node_with_saved_ranges_is_stopped() {
     assert_eq!(query(&mut world, 0, &key, "hlen KEY; hpttl KEY fields 1 149").as_deref(), Ok(":900 *1 :50"));
     world.mono_ms += 900;
     sweep(&world, 0);
-    assert_eq!(world.nodes[0].engine.held(), (0, 0));
+    assert_eq!(world.nodes[0].engine.occupancy(), (0, 0));
 }

@@ -59,7 +59,7 @@ fn a_full_member_is_sent_each_record_once() {
         world.check_limits();
     }
     assert_eq!((sent, world.finish_fill(0)), (30, 30));
-    assert_eq!(world.nodes[2].engine.held().0, 45, "nothing was evicted in vain");
+    assert_eq!(world.nodes[2].engine.occupancy().0, 45, "nothing was evicted in vain");
 }
 
 #[test]
@@ -119,10 +119,10 @@ fn fill_ten_records_beside(held: usize) -> (u64, u64) {
     let keys = (0..).map(|n| format!("key{n}")).filter(|key| world.key_range(key) == 1);
     let keys: Vec<_> = keys.take(held).collect();
     drop(world.set_all(2, &keys));
-    assert_eq!(world.nodes[2].engine.held().0, held as u64);
+    assert_eq!(world.nodes[2].engine.occupancy().0, held as u64);
     world.add_pending(0, 2);
     world.apply_state_on_all();
-    (world.finish_fill(0), world.nodes[2].engine.held().0)
+    (world.finish_fill(0), world.nodes[2].engine.occupancy().0)
 }
 
 #[test]

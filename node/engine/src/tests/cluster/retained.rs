@@ -47,7 +47,7 @@ fn exclude(world: &mut World, node: usize) {
 }
 
 fn held(world: &World, node: usize) -> usize {
-    world.nodes[node].engine.held().0 as usize
+    world.nodes[node].engine.occupancy().0 as usize
 }
 
 #[test]

@@ -4,8 +4,8 @@ use ringhold_model::wire::Action;
 use ringhold_rpc::Deadline;
 
 use crate::cache::{
-    Cache, Coverage, Failure, Filter, Item, One, Outcome, OwnedOutcome, Reads, Request, Tagged, dispatch::FirstKeys,
-    held,
+    Cache, Coverage, Failure, Filter, Item, One, Outcome, OwnedOutcome, Reads, Request, Tagged, copy_outcome,
+    dispatch::FirstKeys,
 };
 
 /// One page of items in key order.
@@ -72,7 +72,7 @@ impl Cache {
         let mut items = Vec::with_capacity(keys.len());
         // Skip the keys that have been removed or have expired since they were listed.
         let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
-            if let OwnedOutcome::Hit(item) = held(&outcome) {
+            if let OwnedOutcome::Hit(item) = copy_outcome(&outcome) {
                 items.push((keys[at].clone(), item));
             }
         };

@@ -14,7 +14,7 @@ use ringhold_model::{
 use super::dispatcher::{Dispatcher, Scope};
 use crate::cache::{
     Failure, Reason, Request,
-    operations::{Access, Item, Operation, Outcome, OwnedOutcome, Sink, Subject, held},
+    operations::{Access, Item, Operation, Outcome, OwnedOutcome, Sink, Subject, copy_outcome},
     other_backends::OtherBackends,
 };
 
@@ -59,7 +59,7 @@ impl Dispatcher {
                     leftovers.push(Leftover { key, backends, command: request.command(at), is_repeatable });
                     places.push(later.len());
                 }
-                if leftovers.is_empty() { on_outcome(at, outcome) } else { later.push((at, held(&outcome))) }
+                if leftovers.is_empty() { on_outcome(at, outcome) } else { later.push((at, copy_outcome(&outcome))) }
             };
             self.execute(scope, &request.noting(Some(&others)), &mut deliver).await;
             if leftovers.is_empty() {

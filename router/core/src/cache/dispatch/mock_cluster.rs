@@ -28,7 +28,7 @@ use super::{
     pending::Reads,
 };
 use crate::{
-    cache::{Access, Admission, Cache, Operation, OwnedOutcome, Request, Subject, held},
+    cache::{Access, Admission, Cache, Operation, OwnedOutcome, Request, Subject, copy_outcome},
     view::{View, ViewCell},
 };
 
@@ -247,7 +247,7 @@ impl MockCluster {
         let (scope, mut outcomes) = (Scope { namespace: SPACE.0, reads, deadline }, Vec::new());
         let mut on_outcome = |at: usize, outcome: crate::cache::Outcome<'_>| {
             assert_eq!(at, outcomes.len(), "outcomes come in order");
-            outcomes.push(held(&outcome));
+            outcomes.push(copy_outcome(&outcome));
         };
         self.dispatcher.execute(scope, &Request::new(&&ops[..]), &mut on_outcome).await;
         assert_eq!(outcomes.len(), ops.len());

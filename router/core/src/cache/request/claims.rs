@@ -9,7 +9,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    cache::{Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Request, Subject, held},
+    cache::{
+        Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Request, Subject, copy_outcome,
+    },
     usage,
 };
 
@@ -130,7 +132,8 @@ impl Cache {
             let call = Call { deadline: Deadline::after(timeout), reads: call.reads.primary_first(), ..call };
             let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
             let all = Request::new(&first).counted_if(is_counted);
-            let coverage = self.run(call, &all.only(&is_open), &mut |at, outcome| found[at].0 = held(&outcome)).await?;
+            let coverage =
+                self.run(call, &all.only(&is_open), &mut |at, outcome| found[at].0 = copy_outcome(&outcome)).await?;
             is_counted = true;
             let wanted = open.iter().filter_map(|at| Some((*at, loading.wants(&found[*at].0)?)));
             let wanted: Vec<(usize, Option<Version>)> = wanted.collect();
@@ -146,7 +149,7 @@ impl Cache {
                 // Another client has stored the item since the read. A hit is still valid, but a miss must be read
                 // again.
                 Outcome::Conflict(_) => has_changed |= matches!(found[at].0, OwnedOutcome::Miss),
-                outcome if matches!(found[at].0, OwnedOutcome::Miss) => found[at].0 = held(&outcome),
+                outcome if matches!(found[at].0, OwnedOutcome::Miss) => found[at].0 = copy_outcome(&outcome),
                 _ => {}
             };
             self.run(call, &Request::new(&ops), &mut on_outcome).await?;

@@ -19,7 +19,7 @@ use crate::{
         admission::Admission,
         changes::SharedFeeds,
         dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
-        operations::{Access, Item, Operation, Outcome, OwnedOutcome, Sink, held},
+        operations::{Access, Item, Operation, Outcome, OwnedOutcome, Sink, copy_outcome},
     },
     identity::Caller,
     usage,
@@ -182,7 +182,7 @@ impl Cache {
         let mut later: Vec<(usize, OwnedOutcome)> = Vec::new();
         let mut deliver_settled = |at: usize, outcome: Outcome<'_>| match later.is_empty() && !is_gone(&outcome) {
             true => on_outcome(at, outcome),
-            false => later.push((at, held(&outcome))),
+            false => later.push((at, copy_outcome(&outcome))),
         };
         let mut coverage = self.run_in(namespace, (call.reads, call.deadline), request, &mut deliver_settled).await;
         if !later.is_empty() {
@@ -290,7 +290,7 @@ impl Cache {
             let request = request.only(&is_gone);
             let mut replace_outcome = |at: usize, outcome: Outcome<'_>| {
                 if let Ok(place) = outcomes.binary_search_by_key(&at, |(at, _)| *at) {
-                    outcomes[place].1 = held(&outcome);
+                    outcomes[place].1 = copy_outcome(&outcome);
                 }
             };
             match self.namespace_for(call, &request).await {

@@ -5,7 +5,7 @@ use ringhold_model::wire::{Action, Code, Edit, NewRecord, Step};
 use ringhold_rpc::Deadline;
 
 use super::{ISOLATED_KEYS_MAX, KeyIndex, Transaction};
-use crate::cache::{Access, Operations, Outcome, OwnedOutcome, Reads, Request, Subject, WhenHeld, held};
+use crate::cache::{Access, Operations, Outcome, OwnedOutcome, Reads, Request, Subject, WhenHeld, copy_outcome};
 
 /// The number of operations and the number of bytes at which a round trip accepts no further operations.
 const CHUNK: (usize, usize) = (4_096, 4 << 20);
@@ -49,7 +49,7 @@ impl Transaction<'_> {
         let existing = self.keys.namespaces.iter().enumerate().filter_map(|(at, namespace)| Some((at, namespace.id?)));
         let calls = existing.map(|(namespace, id)| async move {
             let (own, mut outcomes) = (InNamespace { transaction: self, namespace, ops }, Vec::new());
-            let mut on_outcome = |at: usize, outcome: Outcome<'_>| outcomes.push((at, held(&outcome)));
+            let mut on_outcome = |at: usize, outcome: Outcome<'_>| outcomes.push((at, copy_outcome(&outcome)));
             let others = self.is_write.then(|| &self.keys.namespaces[namespace].others);
             let request = Request::new(&own).when_held(when_held).noting(others);
             self.cache.run_in(id, (reads, deadline), &request, &mut on_outcome).await;

@@ -228,18 +228,18 @@ impl<'c> Import<'c> {
         // An import waits for the memory of a whole batch before it reads. Many would otherwise each hold a part.
         let batch_bytes =
             body.size_hint().upper().map_or(BATCH_BYTES, |length| length.min(BATCH_BYTES as u64) as usize);
-        let (mut held, mut promise) = (0, Promise::default());
+        let (mut reserved, mut promise) = (0, Promise::default());
         let mut decoder = Decoder::default();
         // Only the time spent waiting for the client counts against the timeout, not the time spent storing items.
         let (mut received, mut waited) = (0_u64, Duration::ZERO);
         loop {
             let buffered = splitter.buffered_bytes() + self.buffered_bytes;
             let needed = buffered.max(batch_bytes) + BUFFER_BYTES;
-            match needed.checked_sub(held) {
+            match needed.checked_sub(reserved) {
                 Some(more) => usage::hold_in_turn(more).await.map_err(stopped)?,
-                None => usage::release(held - needed),
+                None => usage::release(reserved - needed),
             }
-            held = needed;
+            reserved = needed;
             promise.resize(needed - buffered);
             let asked = Instant::now();
             let timeout = self.api.options().patience.for_body(received) * BODY_TIMEOUT_FACTOR;

@@ -11,7 +11,7 @@ use ringhold_model::{
     config::Backend,
     wire::{Action, Condition, Conflict, Fault, History, ItemRef, NewRecord, Ttl},
 };
-use ringhold_router_core::cache::{Failure, Item, One, OwnedOutcome, Reads, Reason, Request, held};
+use ringhold_router_core::cache::{Failure, Item, One, OwnedOutcome, Reads, Reason, Request, copy_outcome};
 
 use crate::{context::state::ApiState, parse};
 
@@ -142,7 +142,10 @@ impl Copier {
         if !ops.is_empty() {
             let ops = &ops[..];
             let ops = Request::warm_up(&ops);
-            self.api.cache.run_in(self.namespace, scope, &ops, &mut |_, outcome| outcomes.push(held(&outcome))).await;
+            self.api
+                .cache
+                .run_in(self.namespace, scope, &ops, &mut |_, outcome| outcomes.push(copy_outcome(&outcome)))
+                .await;
         }
         outcomes
     }
