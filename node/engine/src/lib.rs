@@ -84,7 +84,7 @@ pub use self::{
     saved::{Loader, SavedPart, SavedRange},
     table::{
         Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, MemoryCap, Now, Options, Outcome,
-        Sealing, Turn,
+        Sealing, Turn, reply_bytes,
     },
     tiers::{behind::Lag, cached_value::Presence, local::Unwritten},
     walks::{

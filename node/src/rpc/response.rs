@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringhold_engine::{Block, Engine, Item, Outcome};
+use ringhold_engine::{Block, Engine, Item, Outcome, reply_bytes};
 use ringhold_model::wire::{Fault, ItemRef, PointAnswer, PointOptions, PointResult, REPLY_BYTES_MAX, SHARED_BYTES_MIN};
 use ringhold_rpc::{FRAME_BYTES_MAX, ReplyBuffer};
 
@@ -130,9 +130,7 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
 fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
     // The replies of programs cannot be omitted, so their space is reserved first. The engine has already limited their
     // size.
-    let replies =
-        outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 });
-    let mut room = Room::new(outcomes.len(), replies.sum());
+    let mut room = Room::new(outcomes.len(), reply_bytes(outcomes));
     // If the engine executed the request in several parts, its programs' replies together can exceed `REPLY_BYTES_MAX`.
     // They must still fit into one RPC frame.
     let mut replies_room = REPLY_BYTES_MAX + REPLY_BYTES_MAX / 2;

@@ -32,6 +32,12 @@ pub struct Executed {
 /// The outcome of one operation. It shares the record's bytes with the table.
 pub type Outcome = wire::Outcome<Item>;
 
+/// Returns the total size of the programs' replies.
+#[inline]
+pub fn reply_bytes(outcomes: &[Outcome]) -> usize {
+    outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 }).sum()
+}
+
 /// A snapshot of a record. It is cheap to create, because it shares its block with the table.
 #[derive(Clone, Debug)]
 pub struct Item {

@@ -19,7 +19,7 @@ use std::{
 
 use parking_lot::Mutex;
 use ringhold_backends::{RowKey, Stamp};
-use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome, Spent};
+use ringhold_engine::{Deferred, Engine, Executed, Execution, Outcome, Spent, reply_bytes};
 use ringhold_model::{
     ClusterId, Version,
     config::{Backend, Strategy},
@@ -135,11 +135,6 @@ pub(crate) async fn load(
     serving.spent.set_reply_bytes(reply_bytes(outcomes));
     serving.complete_reads(&request.ops, outcomes).await;
     Ok(())
-}
-
-/// Returns the total size of the programs' replies.
-fn reply_bytes(outcomes: &[Outcome]) -> usize {
-    outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 }).sum()
 }
 
 /// Returns the fault for the operations that follow one with this outcome on the same key, or `None` if they may be executed.
