@@ -86,7 +86,7 @@ async fn a_node_with_a_hanging_disk_is_set_aside_and_returns() {
     store(&api, "database", ITEMS).await;
     disks[2].set_stalled(true);
     wait::until("acknowledged writes", async || overwrite(&api).await.then_some(())).await;
-    let warning = format!("node {} is set aside", fleet.id(2).await);
+    let warning = format!("node {} is quarantined", fleet.id(2).await);
     assert!(cli(&fleet, "doctor").contains(&warning));
 
     disks[2].set_stalled(false);
@@ -122,9 +122,9 @@ async fn busy_unused_and_equally_sick_disks_set_nobody_aside() {
 
     disks.iter().for_each(|disk| disk.set_stalled(true));
     assert!(!overwrite(&api).await);
-    let reports = async || cli(&fleet, "doctor").matches("It cannot be set aside").count();
+    let reports = async || cli(&fleet, "doctor").matches("It cannot be quarantined").count();
     wait::slowly_until("a warning about each disk", async || (reports().await == 3).then_some(())).await;
-    assert!(ALL.iter().all(|number| !fleet.log(*number).contains("is set aside")));
+    assert!(ALL.iter().all(|number| !fleet.log(*number).contains("is quarantined")));
     assert_eq!(stored(&api, "file").await, ITEMS);
 }
 

@@ -101,11 +101,11 @@ impl SickDisks {
     pub(super) fn warnings(&self, now_ms: u64) -> Vec<String> {
         let warning = |node| match self.set_aside() == Some(node) {
             true => format!(
-                "node {node} is set aside, because its disk has stopped taking writes; it returns by itself when the disk works \
+                "node {node} is quarantined, because its disk has stopped taking writes; it returns by itself when the disk works \
                  and has room for its ranges. Repair or enlarge the disk, or replace the node"
             ),
             false => format!(
-                "the disk of node {node} takes no writes, so stored writes to its ranges fail. It cannot be set aside while another \
+                "the disk of node {node} takes no writes, so stored writes to its ranges fail. It cannot be quarantined while another \
                  node is, or while its ranges lack healthy replicas. Repair or enlarge the disk"
             ),
         };

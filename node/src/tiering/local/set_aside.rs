@@ -162,10 +162,10 @@ async fn delete_if_needed(tiering: &Tiering, folder: &Folder, saved_bytes: u64) 
     let (path, name) = (folder.path.clone(), folder.path.display());
     match spawn_blocking(move || fs::remove_dir_all(path)).await.unwrap_or_else(|error| Err(error.into())) {
         Ok(()) => {
-            tracing::warn!(folder = %name, "deleted files that were set aside, because their room is needed and other nodes have all their ranges");
+            tracing::warn!(folder = %name, "deleted quarantined files, because their room is needed and other nodes have all their ranges");
         }
         Err(error) => {
-            tracing::error!(folder = %name, %error, "cannot delete files that were set aside; delete them to make room")
+            tracing::error!(folder = %name, %error, "cannot delete quarantined files; delete them to make room")
         }
     }
     true

@@ -3,7 +3,7 @@
 import { call, session } from './api.js';
 import { button, foreign, h, labelled, part, show } from './dom.js';
 import { ask, attempt, copy, say } from './parts.js';
-import { ago, moment } from './text.js';
+import { ago, callerName, moment } from './text.js';
 import { badge, card, controls, emptyState, table } from './widgets.js';
 
 const ENTRIES = 50;
@@ -157,7 +157,7 @@ async function listEntries(signal, cursor) {
   const { entries, next_cursor: next } = await call('GET', 'audit', { query: { limit: ENTRIES, cursor }, signal });
   const rows = entries.map((/** @type {any} */ entry) => [
     h('time', {}, moment(entry.at)),
-    foreign(entry.who),
+    foreign(callerName(entry.who)),
     h('code', {}, entry.action),
     entry.subject && h('code', {}, foreign(entry.subject)),
     entry.refusal ? h('span', { class: 'fault' }, foreign(entry.refusal)) : entry.changes.map(auditChange),

@@ -4,7 +4,7 @@ import { call, may, seesCluster } from './api.js';
 import { button, choice, foreign, h, part, show } from './dom.js';
 import { ask, attempt, follow, say } from './parts.js';
 import { go, link } from './route.js';
-import { bytes, count, duration, many, millis, moment, percent, rate, sentence } from './text.js';
+import { bytes, callerName, count, duration, many, millis, moment, percent, rate, sentence } from './text.js';
 import { badge, card, controls, emptyState, headline, numeric, statusDot, table } from './widgets.js';
 
 const LOAD_SECONDS = 2;
@@ -55,6 +55,9 @@ export async function activityScreen(main, parameters, signal) {
 /** @param {string | null} text */
 const nameOrDash = (text) => (text === null ? h('span', { class: 'faint' }, '–') : foreign(text));
 
+/** @param {string | null} who */
+const callerOrDash = (who) => nameOrDash(who && callerName(who));
+
 /** @param {{warnings: string[]}} response */
 const gapNotes = ({ warnings }) => warnings.map((warning) => h('p', { class: 'note fault' }, sentence(warning)));
 
@@ -67,7 +70,7 @@ function loadCards(top, chosen) {
   const perSecond = (/** @type {number} */ size) => `${bytes(size)}/s`;
   const names = ['Caller', 'Namespace', 'Command'].filter((name) => ['all', name.toLowerCase()].includes(chosen.by));
   const rows = top.rows.map((/** @type {any} */ row) => [
-    ...names.map((name) => nameOrDash(row[name.toLowerCase()])),
+    ...names.map((name) => (name === 'Caller' ? callerOrDash : nameOrDash)(row[name.toLowerCase()])),
     rate(row.requests_per_second),
     h('span', { class: row.errors_per_second > 0 && 'fault' }, rate(row.errors_per_second)),
     percent(row.cpu_percent),
@@ -109,7 +112,7 @@ function slowLogCard(log, reload) {
   const { slower_than_us: slow, larger_than: large } = log.settings;
   const rows = log.entries.map((/** @type {any} */ entry) => [
     h('time', {}, moment(entry.at)),
-    [nameOrDash(entry.caller), h('small', { class: 'faint' }, [entry.client_name, entry.address].join(' '))],
+    [callerOrDash(entry.caller), h('small', { class: 'faint' }, [entry.client_name, entry.address].join(' '))],
     [h('code', {}, entry.command), entry.script && h('small', { class: 'faint' }, entry.script)],
     [
       entry.key === null
@@ -173,7 +176,7 @@ function clientsCard(list, reload) {
       },
     });
   const rows = list.clients.map((/** @type {any} */ client) => [
-    [nameOrDash(client.caller), h('small', { class: 'faint' }, [client.name, client.address].join(' '))],
+    [callerOrDash(client.caller), h('small', { class: 'faint' }, [client.name, client.address].join(' '))],
     [badge(client.protocol === 'rest' ? 'REST' : 'Redis'), h('small', { class: 'faint' }, client.router)],
     [h('code', {}, client.last_command || '–'), h('small', { class: 'faint' }, client.namespace)],
     duration(client.age_seconds),

@@ -4,7 +4,7 @@ import { call } from './api.js';
 import { button, foreign, h, labelled, show } from './dom.js';
 import { ask, attempt, say } from './parts.js';
 import { link } from './route.js';
-import { many, moment } from './text.js';
+import { callerName, many, moment } from './text.js';
 import { badge, card, controls, emptyState, table } from './widgets.js';
 
 const REVISIONS_SHOWN = 20;
@@ -34,7 +34,7 @@ function historyCard(history, reload) {
     button(`Roll back to ${to}`, () => attempt(async () => (await rollBack(to)) && reload()));
   const rows = history.revisions.map((/** @type {any} */ one) => [
     [h('strong', {}, String(one.revision)), ' ', one.revision === history.revision && badge('current')],
-    [h('time', {}, moment(one.at)), h('small', { class: 'faint' }, foreign(one.who))],
+    [h('time', {}, moment(one.at)), h('small', { class: 'faint' }, foreign(callerName(one.who)))],
     [
       h('code', {}, one.restores === null ? one.action : `${one.action} to ${one.restores}`),
       one.message && h('small', {}, foreign(one.message)),

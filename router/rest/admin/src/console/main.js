@@ -14,6 +14,7 @@ import { attempt, autoRefresh, follow, say } from './parts.js';
 import { go, link, place } from './route.js';
 import { handleShortcut, showShortcuts } from './shortcuts.js';
 import { spacesScreen } from './spaces.js';
+import { callerName } from './text.js';
 import { usageScreen } from './usage.js';
 import { closeMenus, emptyState, iconButton, statusDot } from './widgets.js';
 
@@ -91,7 +92,7 @@ function showSideBar() {
   show(
     part('#who'),
     session.who?.is_authentication_on && [
-      h('span', { title: session.who.who }, session.who.who),
+      h('span', { title: session.who.who }, callerName(session.who.who)),
       iconButton('leave', 'Sign out', signOut),
     ],
   );

@@ -142,3 +142,9 @@ export function matchedAs(key) {
     }
   });
 }
+
+/**
+ * Returns a caller's name as the manual has it.
+ * @param {string} who
+ */
+export const callerName = (who) => (who === 'key of the settings' ? 'bootstrap key' : who);
