@@ -76,12 +76,13 @@ impl DeferredResponses {
         self.all.push(DeferredResponse { id, deadline, queueing, reply, is_expired: false, waker: None });
     }
 
-    /// Stops polling a tenant's calls, so that they build no responses.
+    /// Stops polling a tenant's calls, so that they build no responses. Those that may have locks go on.
     #[cold]
     pub(crate) fn pause(&mut self, share: Share) {
         for mut deferred in mem::take(&mut self.all) {
             deferred.waker = None;
-            if deferred.queueing.share == share { self.paused.push(deferred) } else { self.all.push(deferred) }
+            let is_paused = deferred.queueing.share == share && !deferred.queueing.may_lock;
+            if is_paused { self.paused.push(deferred) } else { self.all.push(deferred) }
         }
     }
 
@@ -155,5 +156,27 @@ impl Future for DeferredResponse {
             }
             Poll::Ready(reply) => Poll::Ready((call, reply)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_paused_tenant_finishes_only_the_calls_that_may_have_locks() {
+        let (mut deferred, share) = (DeferredResponses::default(), Share(1));
+        for (id, may_lock) in [(1, false), (2, true)] {
+            let call = (id, Deadline::after(Duration::from_secs(60)), Queueing { may_lock, ..Queueing::of(share) });
+            deferred.add(call, Box::pin(async { Ok(Vec::new()) }), false);
+        }
+        let finished = |deferred: &mut DeferredResponses| -> Vec<u64> {
+            let mut cx = Context::from_waker(Waker::noop());
+            std::iter::from_fn(|| deferred.next_ready(&mut cx)).map(|((id, ..), _)| id).collect()
+        };
+        deferred.pause(share);
+        assert_eq!(finished(&mut deferred), [2]);
+        deferred.resume();
+        assert_eq!(finished(&mut deferred), [1]);
     }
 }

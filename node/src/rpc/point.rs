@@ -51,6 +51,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     if node.replication.full_links.has_any()
         && let Some(links) = shedding::wait_for_replicas(node, (&request, body.len()), terms)
     {
+        reply.queueing.may_lock = may_lock(node, &request);
         let (node, body) = (node.clone(), body.clone());
         return Handled::later(async move {
             links.await?;
@@ -58,11 +59,13 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         });
     }
     if !share.may_start() && !request.ops.iter().all(continues_hold) {
+        reply.queueing.may_lock = may_lock(node, &request);
         share.charge(start.elapsed());
         return Handled::delayed(queued(node.clone(), body.clone(), job, terms));
     }
     let is_ready = |engine: &&Engine| request.view <= engine.applied_index() && !needs_backend(node, engine, &request);
     let Some(engine) = node.engine().filter(is_ready) else {
+        reply.queueing.may_lock = may_lock(node, &request);
         return Handled::later(share.measure(serve(node.clone(), body.clone(), job, terms)));
     };
     let mut slices = Slices::begin(&node.base, engine, &request, Execution::with(terms.options), start);
@@ -90,6 +93,12 @@ fn continues_hold(op: &PointOp<'_>) -> bool {
     let Action::Transact { acquires: false, step, .. } = &op.action else { return false };
     step.is_commit()
         || matches!(**step, Step::Hold | Step::HoldAll | Step::Release | Step::Prepare(_) | Step::Decide { .. })
+}
+
+/// Returns whether a request may take the locks of stored keys, which all namespaces share.
+fn may_lock(node: &Node, request: &PointRequest<'_>) -> bool {
+    request.ops.iter().any(|op| !op.action.is_read())
+        && node.engine().is_some_and(|engine| needs_backend(node, engine, request))
 }
 
 /// Returns whether a request needs an external backend. One for the `memory` backend does so for write-through or

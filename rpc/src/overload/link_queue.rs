@@ -31,6 +31,8 @@ pub struct Queueing {
     /// Whether the call carries several commands of a pipeline. Its timeout then starts again whenever more of its request or
     /// its response has arrived.
     pub is_pipeline: bool,
+    /// Whether the call may take locks at the server that other tenants need. It is then never paused.
+    pub may_lock: bool,
 }
 
 impl Queueing {
@@ -39,7 +41,7 @@ impl Queueing {
 
     /// Returns the terms of a tenant's call that is never shed.
     pub const fn of(share: Share) -> Self {
-        Self { share, may_shed: false, clients_hang_up: false, is_pipeline: false }
+        Self { share, may_shed: false, clients_hang_up: false, is_pipeline: false, may_lock: false }
     }
 }
 
@@ -119,6 +121,11 @@ impl<T> LinkQueue<T> {
     /// Returns the bytes of one tenant's requests.
     pub(crate) fn bytes_of(&self, share: Share) -> usize {
         self.lanes.get(&share).map_or(0, |lane| lane.bytes)
+    }
+
+    /// Returns one tenant's requests.
+    pub(crate) fn requests_of(&self, share: Share) -> impl Iterator<Item = &T> {
+        self.lanes.get(&share).into_iter().flat_map(|lane| &lane.waiters).map(|waiter| &waiter.request)
     }
 
     /// Returns whether the queue of any tenant is overloaded.

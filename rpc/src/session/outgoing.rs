@@ -29,8 +29,8 @@ const ROOM_TIME: Duration = Duration::from_millis(100);
 const ROOM_BYTES_MIN: usize = 128 << 10;
 /// A smaller write says nothing about the room, and does not read the clock.
 const MEASURED_BYTES_MIN: usize = 16 << 10;
-/// The waiting responses may have this multiple of the send buffer's limit. Above that, they are finished before their tenants
-/// get new ones. Above twice that, no tenant gets a new one.
+/// The waiting responses may have this multiple of the send buffer's limit. Above that, a tenant that has more than the limit
+/// gets no new ones until they are finished. Above twice that, no tenant gets a new one.
 const HELD_FACTOR: usize = 8;
 
 /// A request or response that waits for room on the link.
@@ -124,11 +124,12 @@ impl<S: Stream> Session<S> {
     pub(super) fn enqueue_response(&mut self, (id, deadline, queueing): Addressee, pieces: VecDeque<Bytes>) {
         let total = pieces.iter().map(Bytes::len).sum();
         self.held_bytes += total;
-        if self.holds_too_much() {
-            self.deferred.pause(queueing.share);
-        }
         let waiter = Response { id, deadline, queueing, pieces, left: total, total }.into_waiter();
         self.waiting.insert(queueing, waiter, |other| !other.has_begun);
+        let own_bytes = || self.waiting.requests_of(queueing.share).map(Waiting::response_bytes).sum::<usize>();
+        if self.holds_too_much() && own_bytes() > self.limits.reply_bytes_max {
+            self.deferred.pause(queueing.share);
+        }
     }
 
     /// Serves or sheds what waits, until the link is busy again. Returns whether there was room for anything.
@@ -206,6 +207,13 @@ impl Waiting {
         match self {
             Self::Request((head, ..)) => head.id,
             Self::Response(response) => response.id,
+        }
+    }
+
+    const fn response_bytes(&self) -> usize {
+        match self {
+            Self::Request(_) => 0,
+            Self::Response(response) => response.total,
         }
     }
 }

@@ -203,7 +203,7 @@ async fn neither_a_large_response_nor_a_burst_of_them_delays_another_tenant() {
 async fn a_response_that_fills_the_servers_memory_delays_no_write_of_another_tenant() {
     let fixture = Fixture::start().await;
     let large = fixture.transfer(Direction::PipelineDown, 400 * BYTES, 0);
-    let writes = join_all((0..200).map(|n| fixture.transfer(Direction::DeferredDown, 100, 50 * n)));
+    let writes = join_all((0..200).map(|n| fixture.transfer(Direction::DeferredDown, 2_000, 50 * n)));
     let (large, writes) = tokio::join!(large, writes);
     let is_late = |outcome: &Result<Duration, _>| !outcome.as_ref().is_ok_and(|time| time.as_millis() < 500);
     assert_eq!((large.err(), writes.into_iter().find(is_late)), (None, None));

@@ -83,7 +83,7 @@ impl Batch<'_> {
         let options =
             PointOptions { may_shed, yields_to_full_links, clients_hang_up, waits, ..self.request.options }.to_byte();
         let (share, is_pipeline) = (self.scope.namespace.into(), self.is_pipeline());
-        let queueing = Queueing { share, may_shed: yields_to_full_links, clients_hang_up, is_pipeline };
+        let queueing = Queueing { may_shed: yields_to_full_links, clients_hang_up, is_pipeline, ..Queueing::of(share) };
         let method = match options {
             _ if waits && view.state.level < FeatureLevel::WAITS_OPTION => Method::PointWait,
             _ if self.request.other_backends.is_some() => Method::PointAndBackends,
