@@ -116,6 +116,22 @@ async fn a_new_primary_acknowledges_from_memory_while_the_backend_owes_deletions
 }
 
 #[tokio::test]
+async fn a_write_counts_as_unsynced_although_a_refused_command_follows_it() {
+    let rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
+    rig.api.patch("/api/cache/config", &json!({"write_behind_ack": "memory"})).await.ok();
+    let ([first, second], mut redis) =
+        ([0, 1].map(|at| &rig.keys[0][at]), Client::connect(rig.fleet.routers()[0].redis()).await);
+    rig.wait_for_memory_acks().await;
+    assert_eq!(redis.call(&format!("DEL {first} {second}")).await, "2");
+    rig.wait_synced().await;
+    rig.stall(true);
+    let replies = redis.pipeline(&format!("HSET {first} lamp 1\nSADD {first} desk\nHSET {second} lamp 1")).await;
+    assert!(replies[0] == "1" && replies[1].contains("WRONGTYPE") && replies[2] == "1", "{replies:?}");
+    assert_eq!(rig.metric("unsynced_items").await, 2);
+    rig.stall(false);
+}
+
+#[tokio::test]
 async fn a_write_with_a_short_timeout_gets_no_other_write_refused() {
     let mut rig = Rig::start("database", ["--database-url", "sqlite:///./slow-rows.db"], "slow-rows").await;
     let router = rig.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "500")]).await;

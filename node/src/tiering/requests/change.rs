@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::{
     Serving, WritePath,
     commit::Staged,
+    durability::has_written,
     fault_behind, is_write,
     plan::Intent,
     rows::{filled, peek},
@@ -179,7 +180,7 @@ impl Serving<'_> {
         let plan = self.plan(op, intent, self.write_path(op, intent));
         self.before_write(op, plan);
         let outcomes = self.execute(&frame.with_ops(vec![op.clone()])).await;
-        self.after_writes(std::slice::from_ref(op), plan.path, &outcomes);
+        self.after_writes(std::slice::from_ref(op), plan.path, outcomes.iter().map(has_written));
         match (outcomes.into_iter().next(), &op.action) {
             // A failed primary had applied this swap, and the value that it replaced was lost with that primary.
             (Some(Outcome::Stored { .. }), Action::Swap { .. }) | (None, _) => Outcome::Failed(Fault::Unknown),

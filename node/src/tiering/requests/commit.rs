@@ -82,7 +82,8 @@ impl Serving<'_> {
             Ok(outcomes) => outcomes,
             Err(fault) => vec![Outcome::Failed(fault); ops.len()],
         };
-        self.after_writes(&ops, path, &outcomes);
+        // A change has its effect even if its last write has only read, or was refused.
+        self.after_writes(&ops, path, outcomes.iter().map(|outcome| !matches!(outcome, Outcome::Failed(_))));
         for (staged, outcome) in changes.iter_mut().zip(outcomes) {
             if staged.intent == Intent::Remove && self.space.waits_for_disks(path) {
                 self.awaited.lock().add(staged.last.op.hash, DiskWait::Removed);

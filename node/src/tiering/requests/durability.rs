@@ -56,8 +56,8 @@ impl Serving<'_> {
     }
 
     /// Notes what the response waits for after writes on this path.
-    pub(super) fn after_writes(&self, ops: &[PointOp<'_>], path: WritePath, outcomes: &[Outcome]) {
-        let waits = self.space.waits_for_disks(path) && !(path.is_behind() && self.may_acknowledge(ops, outcomes));
+    pub(super) fn after_writes(&self, ops: &[PointOp<'_>], path: WritePath, is_written: impl Iterator<Item = bool>) {
+        let waits = self.space.waits_for_disks(path) && !(path.is_behind() && self.may_acknowledge(ops, is_written));
         for op in ops {
             // Another request may have stored the key between the plan and the write.
             if !path.is_behind() && self.has_dropped_local_row(op) {

@@ -3,13 +3,13 @@
 use ringhold_engine::{Outcome, Presence};
 use ringhold_model::{config::WriteBehindAck, wire::PointOp};
 
-use super::{Serving, WritePath, durability::has_written, fate::finds_no_room};
+use super::{Serving, WritePath, fate::finds_no_room};
 
 impl Serving<'_> {
     /// Returns whether committed write-behind writes may be acknowledged before the disks have them.
     ///
     /// The replicas are counted after the commit, because a write also commits when its only other replica is excluded.
-    pub(super) fn may_acknowledge(&self, ops: &[PointOp<'_>], outcomes: &[Outcome]) -> bool {
+    pub(super) fn may_acknowledge(&self, ops: &[PointOp<'_>], is_written: impl Iterator<Item = bool>) -> bool {
         let (base, state) = (&self.tiering.base, self.tiering.base.control.state());
         if !self.space.defers_rows
             || base.is_leaving()
@@ -17,11 +17,12 @@ impl Serving<'_> {
         {
             return false;
         }
-        let written = ops.iter().zip(outcomes).filter(|(_, outcome)| has_written(outcome));
-        let locations: Vec<_> = written.clone().map(|(op, _)| self.location(op)).collect();
+        let written: Vec<_> =
+            ops.iter().zip(is_written).filter_map(|(op, is_written)| is_written.then_some(op)).collect();
+        let locations: Vec<_> = written.iter().map(|op| self.location(op)).collect();
         let is_replicated = !locations.is_empty()
             // A write with an expiry time in the past is a removal.
-            && written.into_iter().all(|(op, _)| matches!(self.presence(op), Presence::InTiers(_)))
+            && written.into_iter().all(|op| matches!(self.presence(op), Presence::InTiers(_)))
             && locations.iter().all(|location| self.engine.leads_with_replica(*location));
         if !is_replicated {
             return false;

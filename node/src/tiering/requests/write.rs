@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::{
     Serving,
     checks::intent_of,
+    durability::has_written,
     fate::{Fate, after_removal, fate, finds_no_room},
     is_write,
     plan::WritePath,
@@ -52,7 +53,7 @@ impl Serving<'_> {
         if self.write_through_if_full(ops, path, &mut outcomes).await {
             path = WritePath::Tiers;
         }
-        self.after_writes(ops, path, &outcomes);
+        self.after_writes(ops, path, outcomes.iter().map(has_written));
         outcomes
     }
 
