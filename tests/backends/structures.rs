@@ -261,6 +261,20 @@ async fn a_pipeline_gets_every_value_that_it_removes() {
     }
 }
 
+#[tokio::test]
+async fn a_transaction_gets_every_stored_value_that_it_reads() {
+    const KEYS: usize = 60;
+    let cluster = start(1, on_disk("database"), "memory", "write_through").await;
+    cluster.api().patch("/api/cache/config", &json!({"max_memory": 400_000_000, "max_items": 0})).await.ok();
+    let (mut client, value) = (connect(&cluster).await, "x".repeat(900_000));
+    for key in 0..KEYS {
+        assert_eq!(client.call_with(&["RPUSH", &key.to_string(), &value]).await, "1");
+    }
+    let reads: String = (0..KEYS).map(|key| format!("LINDEX {key} 0\n")).collect();
+    let reply = client.pipeline(&format!("MULTI\n{reads}INCR count\nEXEC")).await.pop().unwrap();
+    assert_eq!(reply.matches(&value).count(), KEYS, "{reply:.200}");
+}
+
 /// The row of a first attempt is put back after the attempt has been undone, as if its primary had died before the commit.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis 7 is not installed")]

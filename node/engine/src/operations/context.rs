@@ -87,6 +87,11 @@ impl Spent {
         self.reply_bytes.load(Relaxed)
     }
 
+    /// Counts replies that were produced without these amounts in their context.
+    pub fn add_reply_bytes(&self, bytes: usize) {
+        self.reply_bytes.fetch_add(bytes, Relaxed);
+    }
+
     /// Sets the total size of the replies, which includes those of the items in memory.
     pub fn set_reply_bytes(&self, bytes: usize) {
         self.reply_bytes.store(bytes, Relaxed);

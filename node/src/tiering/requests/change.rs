@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use ringhold_backends::RowKey;
-use ringhold_engine::{Execution, Item, KeyWrite, Outcome, Presence};
+use ringhold_engine::{Execution, Item, KeyWrite, Outcome, Presence, reply_bytes};
 use ringhold_model::wire::{Action, Fault, PointFrame, PointOp, Step};
 use tokio::time::Instant;
 
@@ -160,9 +160,10 @@ impl Serving<'_> {
         if !is_write(&first.op.action) {
             let steps = writes.iter().map(|write| write.op).take_while(|op| !is_write(&op.action));
             let request = self.request_with(steps.cloned().collect());
-            return Err(self
-                .settled(self.engine.execute_steps(&request, execution.for_part(), loaded.as_slice(), now))
-                .await);
+            let execution = execution.for_part().after(first.spent);
+            let outcomes = self.settled(self.engine.execute_steps(&request, execution, loaded.as_slice(), now)).await;
+            first.spent.add_reply_bytes(reply_bytes(&outcomes));
+            return Err(outcomes);
         }
         match self.engine.stage_change(writes, loaded.as_slice(), now).map_err(failed)? {
             Some(change) => Ok(Staged::new(writes[change.write_count() - 1], change)),

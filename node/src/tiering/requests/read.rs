@@ -1,7 +1,7 @@
 //! Reads items from an external backend, and reconciles a stub with its row when their stamps differ.
 
 use ringhold_backends::{Error, RowKey};
-use ringhold_engine::{Engine, Item, Outcome};
+use ringhold_engine::{Engine, Item, Outcome, reply_bytes};
 use ringhold_model::{
     value::Stub,
     wire::{Fault, PointOp},
@@ -16,6 +16,7 @@ use crate::tiering::{fault_of, index_rebuild::Index, local::fetch_from_replicas}
 impl Serving<'_> {
     pub(super) async fn read(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let mut outcomes = self.execute_in_turn(ops).await;
+        self.spent.add_reply_bytes(reply_bytes(&outcomes));
         self.complete_reads(ops, &mut outcomes).await;
         outcomes
     }
