@@ -88,9 +88,12 @@ def before_call(_context, case, _kwargs):
         if not case.query.get("lease"):
             # Without a lease, `wait` and `early` take only their default.
             case.query = {name: 0 if name in ("wait", "early") else value for name, value in case.query.items()}
-        elif "wait" in case.query:
-            # Nobody loads what the others wait for.
-            case.query["wait"] = min(int(case.query["wait"]), 10)
+        else:
+            # A lease needs the whole response, which the schema cannot say.
+            case.query = {name: value for name, value in case.query.items() if name not in ("fields", "bytes")}
+            if "wait" in case.query:
+                # Nobody loads what the others wait for.
+                case.query["wait"] = min(int(case.query["wait"]), 10)
     if case.path == "/api/cache/warm/{source}" and is_valid(ParameterLocation.PATH):
         # One that the cluster has, and that is not the target.
         case.path_parameters["source"] = "file"
@@ -178,7 +181,7 @@ def in_memory(body):
         if body.get("ttl_jitter") and not body.get("ttl"):
             # Jitter shortens a TTL that the request gives, which the schema does not say.
             outside["ttl_jitter"] = 0
-        if isinstance(body.get("min"), int) and isinstance(body.get("max"), int) and body["min"] > body["max"]:
+        if all(isinstance(body.get(name), (int, float)) for name in ("min", "max")) and body["min"] > body["max"]:
             # The bounds of an increment must be in order, which the schema cannot say.
             outside["min"] = body["max"]
         return {**body, **outside} if outside else body
