@@ -20,6 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// The longest random pause after a failed pre-vote. A failure means that the other voters still hear a leader, whose
 /// next heartbeat is due within this time.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
+/// The time that a challenger waits for its votes, in addition to their round trip and fsyncs.
+const VOTES_WAIT: Duration = Duration::from_millis(50);
 /// The upper bound on the round-trip time that election timeouts allow for, in milliseconds.
 const DISTANCE_MAX_MS: u64 = 600;
 /// The factor by which a voter must be faster than a slow leader to replace it.
@@ -147,6 +149,13 @@ impl Campaign {
             }
         }
         self.elect(role, "the leader has a high network latency, or its disk has stalled").await;
+        // Even a lost election deposes the slow leader. It hears no leader, so it would stand first and win the next one.
+        tokio::time::sleep(VOTES_WAIT + self.distance() + self.shared.sync_allowance() * ELECTION_SYNCS).await;
+        if let Some(lost) = self.shared.raft_role().filter(|now| now.term > role.term && !now.leads)
+            && self.wins_pre_vote(&lost).await
+        {
+            self.elect(&lost, "no successor of the slow leader has been elected").await;
+        }
     }
 
     /// Runs a pre-vote after the leader has timed out, and stands for election if a majority agrees.
@@ -161,7 +170,7 @@ impl Campaign {
     async fn elect(&mut self, role: &RaftRole, why: &str) {
         let Some(raft) = self.shared.raft() else { return };
         // A leader may have appeared, or another election may have begun, during the pre-vote.
-        let is_same_term = self.shared.raft_role().is_some_and(|now| now.term == role.term);
+        let is_same_term = self.shared.raft_role().is_some_and(|now| now.term == role.term && !now.leads);
         let log_end = raft.data_metrics().borrow().last_log;
         if !is_same_term
             || !self.shared.reaches_vote_floor(log_end)

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use ringhold_harness::{oracle::stats::Class, proxy::rule::Party};
+use ringhold_harness::{direct::Direct, oracle::stats::Class, proxy::rule::Party, wait};
+use ringhold_model::wire::{Method, StepDownRequest, decode};
 use serde_json::{Value, json};
 
 use super::{Grey, INTERRUPTED, PLAN, Promise, bound, lasting, late};
-use crate::ground::sized;
+use crate::ground::{Ground, Plan, sized};
 
 /// The longest outages that are allowed while one follower's links are slow. They allow two round trips for a write
 /// whose primary is that follower, and one more for messages in flight when the delay begins.
@@ -48,6 +49,45 @@ async fn a_leader_that_is_far_away_is_succeeded_in_time() {
         grey.end(&what, INTERRUPTED).await;
     }
     grey.finish().await;
+}
+
+/// The encoding of openraft's vote: the term, the candidate, and whether a majority has granted it.
+type Vote = (u64, u64, bool);
+/// The encoding of openraft's log id: the term, the leader and the index.
+type LogId = (u64, u64, u64);
+
+/// The test plays a candidate that gets one vote and no majority. The next candidate does not know of that term, and loses it too.
+#[tokio::test]
+async fn a_leader_that_is_far_away_does_not_return_after_a_split_vote() {
+    let ground = Ground::start(Plan { nodes: 3, ..PLAN }).await;
+    ground.wait_settled().await;
+    let (state, leader) = (ground.state().await, ground.leader().await);
+    let term = ground.cluster().await.expect("a response")["term"].as_u64().expect("a term");
+    let [voter, challenger] = [1, 2].map(|offset| {
+        let follower = (leader + offset) % 3;
+        ground.fleet.network().set(Party::Node(leader), Party::Node(follower), late(100));
+        ground.fleet.network().set(Party::Node(follower), Party::Node(leader), late(100));
+        Direct::to_member(ground.fleet.members[follower].listen, state.cluster, ground.id_in(&state, follower))
+    });
+    let notice = |delay_ms| StepDownRequest { term, unless_within_ms: Some(delay_ms) };
+    voter.control(Method::StepDown, &notice(0)).await.expect("the notice arrives");
+    let (vote, log_end): (Vote, Option<LogId>) = ((term + 1, u64::MAX, false), Some((term, u64::MAX, u64::MAX)));
+    wait::until("the vote", async || {
+        let response = voter.control(Method::RaftVote, &(vote, log_end)).await.expect("the request arrives");
+        let response: Result<(Vote, bool, Option<LogId>), ()> = decode(&response).expect("a vote");
+        response.is_ok_and(|(_, is_granted, _)| is_granted).then_some(())
+    })
+    .await;
+    challenger.control(Method::StepDown, &notice(10_000)).await.expect("the notice arrives");
+    let next = wait::until("the leader of a later term", async || {
+        let cluster = ground.cluster().await?;
+        cluster["leader"].as_u64().filter(|_| cluster["term"].as_u64() > Some(term + 1))
+    })
+    .await;
+    assert_ne!(next, ground.id_in(&state, leader).0);
+    // After their election timeout, the followers would win only by luck.
+    let log = ground.fleet.process((leader + 2) % 3).logged();
+    assert!(log.contains("no successor of the slow leader has been elected"), "{log}");
 }
 
 /// An invalidation must succeed although one follower's links are slow. That is at risk because it waits, in each

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use ringhold_model::{
-    Epoch, FeatureLevel, NodeId,
+    ClusterId, Epoch, FeatureLevel, NodeId,
     cluster::{ClusterState, Command, Proposal, Reply, RequestId},
     config::Backend,
     ids::RouterId,
@@ -48,8 +48,19 @@ impl Direct {
 
     /// Connects as a router of the release with this feature level would.
     pub fn at_level(address: SocketAddr, level: FeatureLevel) -> Self {
+        let cluster = ClusterId::default();
+        Self::with_hello(address, Hello { channel: Channel::Data, cluster, from: None, target: None, level })
+    }
+
+    /// Connects to the member `target` as another node of its cluster would.
+    pub fn to_member(address: SocketAddr, cluster: ClusterId, target: NodeId) -> Self {
+        let (target, level) = (Some(target), FeatureLevel::CURRENT);
+        Self::with_hello(address, Hello { channel: Channel::Data, cluster, from: None, target, level })
+    }
+
+    fn with_hello(address: SocketAddr, hello: Hello) -> Self {
         let caller = |channel| {
-            let hello = Hello { channel, cluster: Default::default(), from: None, target: None, level };
+            let hello = Hello { channel, ..hello };
             let options = CallerOptions {
                 // The connection must stay open while the node is paused for a long time.
                 silence_max: TIMEOUT,
@@ -157,6 +168,14 @@ impl Direct {
     /// Fails if no response arrives or the node rejects the call.
     pub async fn call(&self, method: Method, request: &impl serde::Serialize) -> Result<Bytes, CallError> {
         self.data.call_encoded(method, request, Deadline::after(TIMEOUT)).await
+    }
+
+    /// Calls any method on the control channel.
+    ///
+    /// # Errors
+    /// Fails if no response arrives or the node rejects the call.
+    pub async fn control(&self, method: Method, request: &impl serde::Serialize) -> Result<Bytes, CallError> {
+        self.control.call_encoded(method, request, Deadline::after(TIMEOUT)).await
     }
 
     /// Like [`Self::call`], with a request that is already encoded.
