@@ -76,12 +76,12 @@ impl DeferredResponses {
         self.all.push(DeferredResponse { id, deadline, queueing, reply, is_expired: false, waker: None });
     }
 
-    /// Stops polling a tenant's calls, so that they build no responses. Those that may have locks go on.
+    /// Stops polling a tenant's calls, so that they build no responses. Those that may have locks go on if `spares_locks`.
     #[cold]
-    pub(crate) fn pause(&mut self, share: Share) {
+    pub(crate) fn pause(&mut self, share: Share, spares_locks: bool) {
         for mut deferred in mem::take(&mut self.all) {
             deferred.waker = None;
-            let is_paused = deferred.queueing.share == share && !deferred.queueing.may_lock;
+            let is_paused = deferred.queueing.share == share && !(spares_locks && deferred.queueing.may_lock);
             if is_paused { self.paused.push(deferred) } else { self.all.push(deferred) }
         }
     }
@@ -174,7 +174,7 @@ mod tests {
             let mut cx = Context::from_waker(Waker::noop());
             std::iter::from_fn(|| deferred.next_ready(&mut cx)).map(|((id, ..), _)| id).collect()
         };
-        deferred.pause(share);
+        deferred.pause(share, true);
         assert_eq!(finished(&mut deferred), [2]);
         deferred.resume();
         assert_eq!(finished(&mut deferred), [1]);

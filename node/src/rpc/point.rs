@@ -46,12 +46,17 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         node.engine().into_iter().for_each(|engine| engine.attribute(request.router, &attribution));
     }
     let (share, job) = (Share::from(request.namespace), Job::of(&request, terms, start));
-    reply.queueing =
-        Queueing { is_pipeline: terms.options.is_pipeline && request.ops.len() > 1, ..Queueing::of(share) };
+    let is_ready = |engine: &&Engine| request.view <= engine.applied_index() && !needs_backend(node, engine, &request);
+    let ready = node.engine().filter(is_ready);
+    reply.queueing = Queueing {
+        is_pipeline: terms.options.is_pipeline && request.ops.len() > 1,
+        // Writes of stored items and loads of their evicted values take locks that all namespaces share.
+        may_lock: ready.is_none_or(Engine::has_tiers),
+        ..Queueing::of(share)
+    };
     if node.replication.full_links.has_any()
         && let Some(links) = shedding::wait_for_replicas(node, (&request, body.len()), terms)
     {
-        reply.queueing.may_lock = may_lock(node, &request);
         let (node, body) = (node.clone(), body.clone());
         return Handled::later(async move {
             links.await?;
@@ -59,13 +64,10 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
         });
     }
     if !share.may_start() && !request.ops.iter().all(continues_hold) {
-        reply.queueing.may_lock = may_lock(node, &request);
         share.charge(start.elapsed());
         return Handled::delayed(queued(node.clone(), body.clone(), job, terms));
     }
-    let is_ready = |engine: &&Engine| request.view <= engine.applied_index() && !needs_backend(node, engine, &request);
-    let Some(engine) = node.engine().filter(is_ready) else {
-        reply.queueing.may_lock = may_lock(node, &request);
+    let Some(engine) = ready else {
         return Handled::later(share.measure(serve(node.clone(), body.clone(), job, terms)));
     };
     let mut slices = Slices::begin(&node.base, engine, &request, Execution::with(terms.options), start);
@@ -93,12 +95,6 @@ fn continues_hold(op: &PointOp<'_>) -> bool {
     let Action::Transact { acquires: false, step, .. } = &op.action else { return false };
     step.is_commit()
         || matches!(**step, Step::Hold | Step::HoldAll | Step::Release | Step::Prepare(_) | Step::Decide { .. })
-}
-
-/// Returns whether a request may take the locks of stored keys, which all namespaces share.
-fn may_lock(node: &Node, request: &PointRequest<'_>) -> bool {
-    request.ops.iter().any(|op| !op.action.is_read())
-        && node.engine().is_some_and(|engine| needs_backend(node, engine, request))
 }
 
 /// Returns whether a request needs an external backend. One for the `memory` backend does so for write-through or

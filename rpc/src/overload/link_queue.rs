@@ -31,7 +31,7 @@ pub struct Queueing {
     /// Whether the call carries several commands of a pipeline. Its timeout then starts again whenever more of its request or
     /// its response has arrived.
     pub is_pipeline: bool,
-    /// Whether the call may take locks at the server that other tenants need. It is then never paused.
+    /// Whether the call may take locks at the server that other tenants need. It is then paused only as a last resort.
     pub may_lock: bool,
 }
 

@@ -30,7 +30,8 @@ const ROOM_BYTES_MIN: usize = 128 << 10;
 /// A smaller write says nothing about the room, and does not read the clock.
 const MEASURED_BYTES_MIN: usize = 16 << 10;
 /// The waiting responses may have this multiple of the send buffer's limit. Above that, a tenant that has more than the limit
-/// gets no new ones until they are finished. Above twice that, no tenant gets a new one.
+/// gets no new ones until they are finished, except from calls that may have locks. Above twice that, those stop too. Above four
+/// times that, no tenant gets a new one.
 const HELD_FACTOR: usize = 8;
 
 /// A request or response that waits for room on the link.
@@ -54,7 +55,7 @@ impl<S: Stream> Session<S> {
     /// Returns whether so many response bytes are unsent that no more may be added.
     pub(super) const fn is_full(&self) -> bool {
         self.pipe.unsent() > self.limits.reply_bytes_max
-            || self.held_bytes / (2 * HELD_FACTOR) > self.limits.reply_bytes_max
+            || self.held_bytes / (4 * HELD_FACTOR) > self.limits.reply_bytes_max
     }
 
     pub(super) const fn holds_too_much(&self) -> bool {
@@ -128,7 +129,8 @@ impl<S: Stream> Session<S> {
         self.waiting.insert(queueing, waiter, |other| !other.has_begun);
         let own_bytes = || self.waiting.requests_of(queueing.share).map(Waiting::response_bytes).sum::<usize>();
         if self.holds_too_much() && own_bytes() > self.limits.reply_bytes_max {
-            self.deferred.pause(queueing.share);
+            let spares_locks = self.held_bytes / (2 * HELD_FACTOR) <= self.limits.reply_bytes_max;
+            self.deferred.pause(queueing.share, spares_locks);
         }
     }
 

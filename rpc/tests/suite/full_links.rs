@@ -23,7 +23,8 @@ use tokio::{
 use tokio_util::task::TaskTracker;
 
 use crate::support::{
-    DEFERRED_ZEROS, ECHO, NODE, Net, PIPELINED_ZEROS, SHEDDABLE_ZEROS, SPLICED_ECHO, Server, TestService, ZEROS, hello,
+    DEFERRED_ZEROS, ECHO, LOCKING_ZEROS, NODE, Net, PIPELINED_ZEROS, SHEDDABLE_ZEROS, SPLICED_ECHO, Server,
+    TestService, ZEROS, hello,
 };
 
 const BYTES: usize = 100_000;
@@ -103,9 +104,10 @@ impl Fixture {
             Direction::Up | Direction::PipelineUp => (ZEROS, vec![0; bytes]),
             Direction::DeferredDown => (DEFERRED_ZEROS, (bytes as u64).to_le_bytes().to_vec()),
             Direction::PipelineDown => (PIPELINED_ZEROS, (bytes as u64).to_le_bytes().to_vec()),
+            Direction::LockingDown => (LOCKING_ZEROS, (bytes as u64).to_le_bytes().to_vec()),
             Direction::Down => (SHEDDABLE_ZEROS, (bytes as u64).to_le_bytes().to_vec()),
         };
-        let is_pipeline = matches!(direction, Direction::PipelineUp | Direction::PipelineDown);
+        let is_pipeline = matches!(direction, Direction::PipelineUp | Direction::PipelineDown | Direction::LockingDown);
         let queueing = Queueing { may_shed: true, is_pipeline, ..Queueing::of(Share(bytes as u64)) };
         let (start, times) = (Instant::now(), (Deadline::after(TIMEOUT), None));
         let call = self.caller.start((method, Some(queueing)), times, |out, _| {
@@ -124,6 +126,7 @@ enum Direction {
     DeferredDown,
     PipelineUp,
     PipelineDown,
+    LockingDown,
 }
 
 #[tokio::test(start_paused = true)]
@@ -207,6 +210,16 @@ async fn a_response_that_fills_the_servers_memory_delays_no_write_of_another_ten
     let (large, writes) = tokio::join!(large, writes);
     let is_late = |outcome: &Result<Duration, _>| !outcome.as_ref().is_ok_and(|time| time.as_millis() < 500);
     assert_eq!((large.err(), writes.into_iter().find(is_late)), (None, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_of_calls_with_locks_delay_no_write_of_another_tenant() {
+    let fixture = Fixture::start().await;
+    let large = join_all((0..8).map(|_| fixture.transfer(Direction::LockingDown, 250 * BYTES, 0)));
+    let writes = join_all((0..80).map(|n| fixture.transfer(Direction::DeferredDown, 2_000, 50 * n)));
+    let (_, writes) = tokio::join!(large, writes);
+    let is_late = |outcome: &Result<Duration, _>| !outcome.as_ref().is_ok_and(|time| time.as_millis() < 500);
+    assert_eq!(writes.into_iter().find(is_late), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -50,6 +50,8 @@ pub(crate) const SHEDDABLE_ZEROS: Method = Method::Count;
 pub(crate) const DEFERRED_ZEROS: Method = Method::Survey;
 /// Like `SHEDDABLE_ZEROS`, for the commands of a pipeline.
 pub(crate) const PIPELINED_ZEROS: Method = Method::FirstKeys;
+/// Like `PIPELINED_ZEROS`, but the response is deferred, and the call may have locks.
+pub(crate) const LOCKING_ZEROS: Method = Method::Remove;
 /// The method that echoes its body, whose middle third it does not copy.
 pub(crate) const SPLICED_ECHO: Method = Method::TaggedKeys;
 /// The method that never responds. [`TestService::dropped`] counts how often its future is dropped.
@@ -102,10 +104,11 @@ impl Service for TestService {
 
     /// Calls that may be shed belong to one tenant for each length of their responses.
     fn queueing(&self, method: Method, body: &[u8]) -> Queueing {
-        let may_shed = matches!(method, SHEDDABLE_ZEROS | DEFERRED_ZEROS | PIPELINED_ZEROS);
+        let may_shed = matches!(method, SHEDDABLE_ZEROS | DEFERRED_ZEROS | PIPELINED_ZEROS | LOCKING_ZEROS);
         Queueing {
             may_shed,
-            is_pipeline: method == PIPELINED_ZEROS,
+            is_pipeline: matches!(method, PIPELINED_ZEROS | LOCKING_ZEROS),
+            may_lock: method == LOCKING_ZEROS,
             ..Queueing::of(Share(if may_shed { number(body) } else { 0 }))
         }
     }
@@ -121,7 +124,9 @@ impl Service for TestService {
                 call.reply.append_shared(call.body.slice(third..2 * third));
                 call.reply.extend_from_slice(&call.body[2 * third..]);
             }
-            DEFERRED_ZEROS => return Handled::later(async move { Ok(vec![0; number(&call.body) as usize]) }),
+            DEFERRED_ZEROS | LOCKING_ZEROS => {
+                return Handled::later(async move { Ok(vec![0; number(&call.body) as usize]) });
+            }
             ECHO => call.reply.extend_from_slice(&call.body),
             ZEROS | SHEDDABLE_ZEROS | PIPELINED_ZEROS => {
                 call.reply.extend(std::iter::repeat_n(0, usize::try_from(number(&call.body)).unwrap()))
