@@ -1,5 +1,4 @@
-//! A node or a router fails while a transaction holds one of its keys and waits for another key, which the test holds
-//! itself.
+//! A transaction meets a failing node, a failing router or a fence. The test holds keys and raises fences itself.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -13,7 +12,9 @@ use ringhold_model::{
     cluster::ClusterState,
     config::Backend,
     key::DEFAULT_NAMESPACE,
-    wire::{Action, Condition, Fault, Method, PointOp, PointReply, PointRequest, PointResult, Step, decode},
+    wire::{
+        Action, Condition, Fault, FenceRequest, Method, PointOp, PointReply, PointRequest, PointResult, Step, decode,
+    },
 };
 use tokio::task::JoinSet;
 
@@ -164,4 +165,40 @@ async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_
     scene.step(Step::Release).await;
     wait::until("the key to be free", async || (!scene.is_held(&scene.second).await).then_some(())).await;
     assert!(stalled.elapsed() < Duration::from_millis(3_750), "the key was blocked for {:?}", stalled.elapsed());
+}
+
+/// The test keeps up the fence of a long removal itself. A read that follows a write so closely is repeated under holds.
+#[tokio::test]
+async fn reads_of_several_keys_do_not_wait_for_a_long_removal() {
+    let scene = Scene::start().await;
+    let namespaces = vec![scene.state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace exists")];
+    let fence =
+        FenceRequest { id: (RouterId(7), 1), namespaces, pattern: Some("key:*"), tags: Vec::new(), lifts: false };
+    let nodes: Vec<_> = (0..PLAN.nodes).map(|node| scene.ground.direct(node)).collect();
+    let raise = async || {
+        for node in &nodes {
+            node.call(Method::Fence, &fence).await.expect("the node raises the fence");
+        }
+    };
+    let (first, second) = (&scene.first, &scene.second);
+    let write = async || scene.query::<()>(&format!("MSET {first} 1 {second} 1")).await.expect("MSET passes the fence");
+    raise().await;
+    write().await;
+    let removal_and_writer = async {
+        loop {
+            raise().await;
+            write().await;
+        }
+    };
+    let reader = async {
+        for _ in 0..100 {
+            assert_eq!(scene.query(&format!("MGET {first} {second}")).await, Ok([1, 1]));
+            assert_eq!(scene.query(&format!("EXISTS {first} {second}")).await, Ok(2));
+            assert_eq!(scene.query(&format!("TOUCH {first} {second}")).await, Ok(2));
+        }
+    };
+    tokio::select! {
+        () = reader => {}
+        _ = removal_and_writer => {}
+    }
 }

@@ -14,8 +14,7 @@ use crate::ids::{NamespaceId, RouterId};
 pub struct FenceRequest<'a> {
     /// The id of the fence: the router worker, and a number that the worker chose.
     pub id: (RouterId, u64),
-    /// The namespaces that the fence covers. Only items in the backend `memory` are covered, because only those have
-    /// holds.
+    /// The namespaces that the fence covers, in all backends.
     pub namespaces: Vec<NamespaceId>,
     /// The fence covers items whose key matches this glob.
     #[serde(borrow)]

@@ -146,6 +146,9 @@ pub enum Step<'a> {
     },
     /// Like [`Step::Commit`] after the decision. It needs no hold, and succeeds if the intent has been applied already.
     Apply,
+    /// Acquires the hold for a command that repeats its plain reads, and writes nothing. Removals ignore this hold, as they ignore
+    /// those reads. The outcome is a miss.
+    HoldToReread,
 }
 
 impl Step<'_> {

@@ -29,7 +29,7 @@ impl Stage<'_> {
         }
         let (version, found) = (Version::default(), self.staged.record.is_some());
         match step {
-            Step::Hold => Ok(Outcome::Miss),
+            Step::Hold | Step::HoldToReread => Ok(Outcome::Miss),
             Step::HoldAll | Step::Commit | Step::Release | Step::Prepare(_) | Step::Decide { .. } | Step::Apply => {
                 Err(Fault::Malformed)
             }

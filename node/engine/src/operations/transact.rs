@@ -172,7 +172,7 @@ impl Engine {
                 staged: Staged::of(None),
                 is_invalidated: false,
                 is_fenced: false,
-                is_blind: step.is_blind(op),
+                purpose: step.purpose(op),
                 reserved: None,
             };
             shard.holds.insert(op.hash, hold);
@@ -223,7 +223,7 @@ impl Engine {
         }
         shard.holds.check_free(op.hash, context.turn, now_ms)?;
         let (staged, _) = self.stage(context, shard, op)?;
-        match staged.record.as_ref().filter(|_| !step.is_blind(op)) {
+        match staged.record.as_ref().filter(|_| step.purpose(op).may_carry_data()) {
             Some(record) if shared.fences.covers(context.info.namespace, &record.block, now_ms) => Err(Fault::HoldLost),
             _ => Ok(staged),
         }

@@ -5,7 +5,7 @@ use ringhold_model::{
     wire::{PointOp, Step},
 };
 
-use crate::table::Hold;
+use crate::table::{Hold, HoldPurpose};
 
 /// A step with the transaction that it belongs to.
 #[derive(Clone, Copy)]
@@ -22,9 +22,14 @@ impl TransactionStep<'_> {
         hold.owner == (self.id.router, self.transaction) && *hold.key == *op.key && self.id.n > hold.last_n
     }
 
-    /// Whether the step replaces or removes its item, and keeps nothing of it, not even the TTL.
-    pub(super) fn is_blind(&self, op: &PointOp<'_>) -> bool {
-        op.action.is_blind_step() && !matches!(self.step, Step::Set(record) if record.ttl.is_kept())
+    /// Returns the purpose of the hold that this step acquires.
+    pub(super) fn purpose(&self, op: &PointOp<'_>) -> HoldPurpose {
+        match self.step {
+            Step::HoldToReread => HoldPurpose::Reread,
+            Step::Set(record) if record.ttl.is_kept() => HoldPurpose::Any,
+            _ if op.action.is_blind_step() => HoldPurpose::Replace,
+            _ => HoldPurpose::Any,
+        }
     }
 
     /// Whether the transaction has been decided, so that nothing may refuse this write for good.

@@ -3,7 +3,7 @@
 //! A clear or an invalidation reaches the nodes at different moments. Without a fence, a transaction could read an item
 //! on a node that the clear has not reached yet, and store it on one that the clear has passed. So the router first
 //! raises a fence on all nodes, and waits until no item that the fence covers is held. From then on, a transaction can
-//! hold such a key only after its item has been removed, or to replace that item unread.
+//! hold such a key only after its item has been removed, or for a purpose that carries no data.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -142,7 +142,8 @@ impl Shard {
     /// Keeps the holds on covered items from being renewed, which bounds the wait for them. Marks their covers in `is_held`.
     fn stop_renewals(&mut self, fence: &Fence, spaces: &[u16], now_ms: u64, is_held: &mut [bool]) {
         let mut covered = Vec::new();
-        let may_carry = |hold: &Hold| spaces.contains(&hold.space) && !hold.is_blind && !hold.is_over(now_ms);
+        let may_carry =
+            |hold: &Hold| spaces.contains(&hold.space) && hold.purpose.may_carry_data() && !hold.is_over(now_ms);
         for (hash, hold) in self.holds.iter().filter(|(_, hold)| may_carry(hold)) {
             let item = self.find(hold.space, hash, hold.key.as_bytes()).filter(|_| hold.staged.base.is_some());
             let Some(item) = item.map(|at| self.slots.get(at).block()).filter(|item| fence.covers(item)) else {

@@ -71,10 +71,26 @@ pub(crate) struct Hold {
     pub is_invalidated: bool,
     /// Whether a fence waits for this hold to end.
     pub is_fenced: bool,
-    /// Whether the first step has replaced or removed the item unread. Fences ignore such a hold, because it can carry nothing.
-    pub is_blind: bool,
+    pub purpose: HoldPurpose,
     /// The room that the staged record needs beyond the live one.
     pub reserved: Option<Reservation>,
+}
+
+/// What a transaction does with a held item, as far as its first step tells.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HoldPurpose {
+    Any,
+    /// It replaces or removes the item, and keeps nothing of it, not even the TTL.
+    Replace,
+    /// It reads the item, and writes no key at all.
+    Reread,
+}
+
+impl HoldPurpose {
+    /// Returns whether the transaction could store something of this item elsewhere. Fences ignore all other holds.
+    pub(crate) const fn may_carry_data(self) -> bool {
+        matches!(self, Self::Any)
+    }
 }
 
 /// Room that has been reserved from the limits and the quota, but that no record uses yet.
@@ -309,7 +325,8 @@ impl Holds {
     /// Sets `is_invalidated` on the space's holds that a clear or an invalidation affects: those whose key `matches`,
     /// or whose staged record has one of `tags`.
     pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
-        for hold in self.keys.values_mut().filter_map(|entry| entry.hold.as_mut()).filter(|hold| hold.space == space) {
+        let holds = self.keys.values_mut().filter_map(|entry| entry.hold.as_mut());
+        for hold in holds.filter(|hold| hold.space == space && hold.purpose != HoldPurpose::Reread) {
             let is_tagged = hold.staged.record.iter().any(|record| record.block.tags().any(|tag| tags.contains(&tag)));
             hold.is_invalidated |= is_tagged || matches(&hold.key);
         }

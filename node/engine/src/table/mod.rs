@@ -81,7 +81,7 @@ pub(crate) use self::{
     claims::*,
     dictionaries::{CurrentDictionary, Dictionaries},
     field_expiry::can_expire_fields,
-    holds::{Hold, Reservation, TURN_MS},
+    holds::{Hold, HoldPurpose, Reservation, TURN_MS},
     intent_record::{IntendedWrite, Intent, IntentHead},
     jobs::{
         adviser::AdviserState,

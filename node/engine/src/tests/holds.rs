@@ -312,6 +312,28 @@ fn a_fence_and_a_write_that_reads_nothing_do_not_wait_for_each_other() {
 }
 
 #[test]
+fn a_removal_and_a_repeated_read_do_not_disturb_each_other() {
+    let mut rig = Rig::new(unlimited());
+    let fence = FenceRequest {
+        id: (RouterId(9), 1),
+        namespaces: vec![DEFAULT],
+        pattern: Some("k"),
+        tags: vec![],
+        lifts: false,
+    };
+    rig.put("k", b"1");
+    assert_eq!(rig.engine.fence(&fence, rig.now), Ok(true));
+    assert!(matches!(step(&mut rig, 1, "k", true, Step::HoldToReread), Outcome::Miss));
+    assert_eq!(rig.engine.fence(&fence, rig.now), Ok(true));
+
+    assert_eq!(rig.remove(Some("k"), &[]), 1);
+    assert_eq!(rig.get("k"), None);
+    assert!(matches!(step(&mut rig, 1, "k", false, Step::HoldAll), Outcome::Miss));
+    assert!(matches!(step(&mut rig, 1, "k", false, Step::Read { pick: None, is_access: false }), Outcome::Hit(_)));
+    assert_eq!((commit(&mut rig, "k"), rig.get("k")), (Ok(false), None));
+}
+
+#[test]
 fn an_invalidation_of_the_former_tags_spares_the_item_that_a_transaction_puts_in_its_place() {
     for (commands, left) in [("set k 2", Some(b"2".to_vec())), ("incr k", None)] {
         let mut rig = Rig::new(unlimited());

@@ -81,7 +81,8 @@ pub struct Transaction<'a> {
     pub(super) is_write: bool,
     /// Whether the transaction has a command that only the primary may serve.
     pub(super) needs_primary: bool,
-    pub(super) counts_accesses: bool,
+    /// Whether the transaction only repeats plain reads. They have been counted as accesses, and they wait for no removal.
+    pub(super) is_reread: bool,
     isolation: Isolation,
     /// The backend of all keys, or `None` for the default one.
     pub(super) backend: Option<Backend>,
@@ -129,7 +130,7 @@ impl<'a> Transaction<'a> {
             terms,
             is_write,
             needs_primary: false,
-            counts_accesses: true,
+            is_reread: false,
             isolation,
             backend: None,
             keys: Keys::default(),
@@ -155,11 +156,6 @@ impl<'a> Transaction<'a> {
     /// Makes the transaction use the items of another backend than the default one.
     pub const fn use_backend(&mut self, backend: Backend) {
         self.backend = Some(backend);
-    }
-
-    /// Keeps the transaction's reads from counting as accesses, because they repeat some that have been counted.
-    pub const fn omit_accesses(&mut self) {
-        self.counts_accesses = false;
     }
 
     /// Lets the transaction hold more than [`ISOLATED_KEYS_MAX`] keys even during an upgrade. A long script needs that to finish

@@ -40,7 +40,7 @@ impl Cache {
     /// As for [`Cache::execute`].
     pub async fn read_again(&self, terms: Terms<'_>, command: Command<'_>, reply: &mut Reply) -> Result<(), Failure> {
         let mut transaction = Transaction::new(self, terms, false, Isolation::WherePossible);
-        transaction.omit_accesses();
+        transaction.is_reread = true;
         transaction.retry(RunAndCommit { commands: &[command], reply }).await.map_err(Abort::into_failure)
     }
 

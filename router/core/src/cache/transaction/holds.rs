@@ -154,8 +154,9 @@ impl Transaction<'_> {
                     (Purpose::Watch(*version), Step::Read { pick: Some(Pick::Nothing), is_access: false })
                 });
                 let mut own = places_of(*key).map(|at| (Purpose::Step(at), steps[at].1.clone())).peekable();
-                let bare = (watch.is_none() && own.peek().is_none()).then_some((Purpose::Hold, Step::Hold));
-                for (at, (purpose, step)) in watch.into_iter().chain(own).chain(bare).enumerate() {
+                let first = if self.is_reread { Some((Purpose::Hold, Step::HoldToReread)) } else { watch };
+                let bare = (first.is_none() && own.peek().is_none()).then_some((Purpose::Hold, Step::Hold));
+                for (at, (purpose, step)) in first.into_iter().chain(own).chain(bare).enumerate() {
                     ops.push(self.holds.op(*key, at == 0, step));
                     purposes.push(purpose);
                 }

@@ -315,7 +315,7 @@ impl Transaction<'_> {
             Work::Write(write) => (*key, write.step(tags)),
             Work::Name(names) => (*key, Step::Name(*names)),
         });
-        let reads = fetches.iter().flat_map(|fetch| fetch.steps(self.counts_accesses).map(|step| (fetch.key, step)));
+        let reads = fetches.iter().flat_map(|fetch| fetch.steps(!self.is_reread).map(|step| (fetch.key, step)));
         let mut outcomes = self.stage(&staged.chain(reads).collect::<Vec<_>>()).await?;
         let fetched = outcomes.split_off(work.len());
         let malformed = || Abort::Failed(Failure::refused(Fault::Malformed));
