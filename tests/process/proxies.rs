@@ -3,7 +3,11 @@
 use std::{fs, net::SocketAddr, path::Path, process::Command};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use ringhold_harness::{client::Api, process::free_address, wait};
+use ringhold_harness::{
+    client::Api,
+    process::{command, free_address},
+    wait,
+};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -143,28 +147,46 @@ async fn the_haproxy_example_keeps_keys_intact() {
     }
 }
 
-#[tokio::test]
-#[cfg_attr(not(has_haproxy), ignore = "haproxy is not installed")]
-async fn the_compose_balancer_tells_the_router_when_a_client_gives_up() {
-    let (router, listen) = (TcpListener::bind("127.0.0.1:0").await.expect("a free port"), free_address());
-    let address = router.local_addr().expect("it is bound").to_string();
+/// Starts the Compose balancer with its API and its metrics at these addresses. Only router-1 is in rotation, and it gets no health checks.
+fn start_balancer(folder: &Path, router: SocketAddr, listen: SocketAddr, metrics: SocketAddr) -> Killed {
     let (before, rest) = BALANCER.split_once("resolvers docker\n").expect("it has a resolver");
     let (_, after) = rest.split_once("\n\n").expect("other sections follow");
-    // The stand-in for the routers answers no health checks.
     let local = [
         ("bind :8000", format!("bind {listen}")),
         ("bind :8080", format!("bind {}", free_address())),
-        ("bind :8404", format!("bind {}", free_address())),
-        ("router-1:8000", address.clone()),
-        ("router-2:8000", address),
+        ("bind :8404", format!("bind {metrics}")),
+        ("router-1:8000", router.to_string()),
+        ("router-2:8000", format!("{router} disabled")),
         (" resolvers docker resolve-opts allow-dup-ip", String::new()),
         ("default-server check", "default-server".to_owned()),
         ("maxconn 8000", "maxconn 100".to_owned()),
     ];
-    let folder = tempfile::tempdir().expect("a temporary folder");
-    let file = folder.path().join("haproxy.cfg");
+    let file = folder.join("haproxy.cfg");
     fs::write(&file, replaced(&[before, after].concat(), &local)).expect("the file can be written");
-    let _haproxy = Killed(Command::new("haproxy").args(["-db", "-f"]).arg(file).spawn().expect("haproxy is installed"));
+    Killed(Command::new("haproxy").args(["-db", "-f"]).arg(file).spawn().expect("haproxy is installed"))
+}
+
+/// `deploy/cluster` asks this before it restarts a router.
+#[tokio::test]
+#[cfg_attr(not(has_haproxy), ignore = "haproxy is not installed")]
+async fn the_compose_balancer_tells_the_health_command_which_routers_are_in_rotation() {
+    let (folder, metrics) = (tempfile::tempdir().expect("a temporary folder"), free_address());
+    let _haproxy = start_balancer(folder.path(), free_address(), free_address(), metrics);
+    wait::until("haproxy to listen", async || TcpStream::connect(metrics).await.ok()).await;
+    for (router, code, words) in [("router-1", 0, "in rotation"), ("router-2", 1, "out of rotation")] {
+        let output = command(folder.path(), &["health", &format!("http://{metrics}/{router}")]).output();
+        let output = output.expect("the binary starts");
+        let said = String::from_utf8_lossy_owned([output.stdout, output.stderr].concat());
+        assert!(output.status.code() == Some(code) && said.contains(words), "{router}: {said}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_haproxy), ignore = "haproxy is not installed")]
+async fn the_compose_balancer_tells_the_router_when_a_client_gives_up() {
+    let (router, listen) = (TcpListener::bind("127.0.0.1:0").await.expect("a free port"), free_address());
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let _haproxy = start_balancer(folder.path(), router.local_addr().expect("it is bound"), listen, free_address());
 
     let mut client = wait::until("haproxy to listen", async || TcpStream::connect(listen).await.ok()).await;
     client.write_all(b"GET /api/cache/get/k HTTP/1.1\r\nHost: localhost\r\n\r\n").await.expect("the request is sent");
