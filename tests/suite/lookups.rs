@@ -51,7 +51,10 @@ async fn counted(api: &Api) -> [u64; 2] {
 /// Adds a step's lookups to the truth, and compares that with the statistics.
 async fn expect(api: &Api, truth: &mut [u64; 2], [hits, misses]: [u64; 2], step: &str) {
     *truth = [truth[0] + hits, truth[1] + misses];
-    assert_eq!(counted(api).await, *truth, "{step}");
+    // A replica may answer a hedged read before the primary has counted it.
+    let has_caught_up = |[hits, misses]: &[u64; 2]| hits + misses >= truth[0] + truth[1];
+    let counted = wait::until(step, async || Some(counted(api).await).filter(has_caught_up)).await;
+    assert_eq!(counted, *truth, "{step}");
 }
 
 #[tokio::test]
