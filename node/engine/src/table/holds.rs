@@ -76,13 +76,14 @@ pub(crate) struct Hold {
     pub reserved: Option<Reservation>,
 }
 
-/// What a transaction does with a held item, as far as its first step tells.
+/// The purpose of a hold, which its first step determines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HoldPurpose {
+    /// The transaction may read and write anything.
     Any,
-    /// It replaces or removes the item, and keeps nothing of it, not even the TTL.
+    /// The transaction replaces or removes the item, and keeps nothing of it, not even the TTL.
     Replace,
-    /// It reads the item, and writes no key at all.
+    /// The transaction reads the item, and writes no key at all.
     Reread,
 }
 
